@@ -2,10 +2,12 @@
 //!
 //! A threshold is a [`Share`] of a limit. Other modules apply these shares, and define none of their own.
 
+mod budgets;
 mod fill;
 pub mod fit;
 mod share;
 
+pub use budgets::{Budgets, data_capacity};
 pub use fill::{Fill, SERVING_BYTES, recommended_limit};
 pub use share::Share;
 
@@ -192,8 +194,10 @@ pub fn bookkeeping_ceiling(data_limit: u64) -> u64 {
     data_limit.saturating_add(BOOKKEEPING_EXCESS.of(data_limit).max(BOOKKEEPING_EXCESS_BYTES_MIN))
 }
 
-// Shares of a node's capacity in a cluster.
+// Shares of a node's capacity.
 
+/// Budgets that exceed the capacity are scaled down to this if a store has none, so that it still accepts writes.
+pub const SCALED_BUDGETS: Share = Share::new(15, 16);
 /// New replicas may fill this, so that the node still accepts writes afterwards.
 pub const PLACED: Share = Share::percent(95);
 /// A node may exceed its capacity by this while another leader evicts, and still gets a full sync then.
@@ -204,7 +208,8 @@ pub const DRAINING_EXCESS: Share = Share::one_in(64);
 pub const LARGE_WRITE_EXCESS: Share = Share::one_in(8);
 /// The leaders of a full node evict from this much of its coldest keys, in addition to its excess.
 pub const COLD_KEYS: Share = Share::one_in(8);
-/// A leader's write does not wait for a full node while the leader's evictable keys there stay within this.
+/// A leader's write does not wait for a full node while the leader's evictable keys there stay within this. A store may
+/// add this much to full shared memory, for keys that are about to get their TTL.
 pub const NEGLIGIBLE: Share = Share::one_in(256);
 /// A leader may write this much to a full node between two checks.
 pub const CAPACITY_CHECK: Share = Share::one_in(4096);

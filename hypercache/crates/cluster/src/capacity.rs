@@ -42,6 +42,11 @@ impl Limits {
         self.process_capacity().min(self.max_memory.unwrap_or(u64::MAX))
     }
 
+    /// As `capacity`, without memory pressure.
+    pub fn configured_capacity(&self) -> u64 {
+        Self { pressure_target: None, ..*self }.capacity()
+    }
+
     /// The data size up to which an already assigned replica gets a full sync. It ignores `max_memory`, so lowering
     /// that setting loses no replica.
     pub fn sync_capacity(&self) -> u64 {

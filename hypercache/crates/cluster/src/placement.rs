@@ -236,7 +236,11 @@ mod tests {
 
         /// Has the nodes report these capacities and partition sizes.
         fn report(&mut self, capacities: &[u64], sizes: &[u64], is_evictable: bool) {
-            let sizes = sizes.iter().map(|&bytes| Size { bytes, evictable: bytes * u64::from(is_evictable) });
+            let sizes = sizes.iter().map(|&bytes| Size {
+                bytes,
+                evictable: bytes * u64::from(is_evictable),
+                ..Size::default()
+            });
             let partitions: Vec<_> = self.metadata.map.partitions().map(|(id, _)| id).zip(sizes).collect();
             let reports = capacities.iter().map(|capacity| {
                 let limits = Limits { max_memory: Some(*capacity), ..Limits::default() };

@@ -4,6 +4,7 @@ use std::hint::cold_path;
 
 use hypercache_command::context::memory::refuse_write;
 use hypercache_command::context::{Effects, Garbage, Place};
+use hypercache_command::key_usage::sets_ttl;
 use hypercache_command::spec::Flags;
 use hypercache_command::{Call, Context, ReplyError};
 use hypercache_config::Eviction;
@@ -123,10 +124,33 @@ impl Engine {
         if reached.is_some() {
             reached = self.reconsider(reached, (store, call), session.now(), &mut freed);
         }
+        if self.registry.shared_limit(store, call.args.bytes() as u64).is_some() {
+            cold_path();
+            reached = self.check_shared_memory(store, call).or(reached);
+        }
         if reached.is_none() {
             self.make_room_for_request(call, store, &mut freed);
         }
         (freed.map(|freed| self.note_freed(freed)), reached)
+    }
+
+    /// The limit of the shared memory, unless the write can be evicted again, and may therefore borrow unused budget.
+    #[cold]
+    fn check_shared_memory(&self, store: &Store, call: &Call<'_>) -> Option<LimitReached> {
+        let is_eligible = store.evicts_any_key() || store.evicts() && sets_ttl(call);
+        let mut keys = call.keys().peekable();
+        if is_eligible
+            && call.command.spec.flags.has(Flags::DENYOOM)
+            && keys.peek().is_some()
+            && !keys.any(|key| store.protects(key))
+        {
+            return None;
+        }
+        let (wanted, arrival) = demand_of(call);
+        self.evictor.compress_shared(store, wanted).filter(|reached| {
+            let over = (reached.used_bytes + wanted).saturating_sub(reached.limit_bytes);
+            !self.registry.tolerates_write(arrival, over, reached.limit_bytes)
+        })
     }
 
     /// Rechecks a reached limit, and returns it if it refuses the write. The write may still proceed if it is a reload,

@@ -49,13 +49,13 @@ impl Engine {
     pub(super) fn make_room_for_request(&self, call: &Call<'_>, store: &Store, freed: &mut Option<Freed>) {
         if call.args.extent() >= WRITE_BYTES_MIN {
             let bytes = WriteSize::default().with(call.args).memory(self.registry.record_copies(store));
-            self.make_room(bytes, freed.get_or_insert_default());
+            self.make_room(Some(store), bytes, freed.get_or_insert_default());
         }
     }
 
     #[cold]
-    fn make_room(&self, bytes: usize, freed: &mut Freed) {
-        self.evictor.make_room((bytes + BUDGET.reserved_bytes()) as u64, unix_millis(), freed);
+    fn make_room(&self, writer: Option<&Store>, bytes: usize, freed: &mut Freed) {
+        self.evictor.make_room((writer, (bytes + BUDGET.reserved_bytes()) as u64), unix_millis(), freed);
     }
 
     /// Checks that a script's arguments fit. They are copied for the script thread, for `FUNCTION STATS`, and into the
@@ -65,7 +65,7 @@ impl Engine {
         let bytes = 3 * args.extent() + ELEMENT_BYTES * args.len();
         if bytes >= BYTES_MIN && self.registry.all().any(Store::evicts) {
             let mut freed = Freed::default();
-            self.make_room(bytes, &mut freed);
+            self.make_room(None, bytes, &mut freed);
             self.note_freed(freed);
         }
         Ok(BUDGET.check(Purpose::Script, bytes)?)
@@ -108,7 +108,7 @@ impl Engine {
     ) {
         let own = unchecked.with(call.args).memory(self.registry.record_copies(store));
         let bytes = locks.release_until_commit() + own;
-        self.evict_in_script((bytes, SCRIPT_EVICTION, now), used, locks, effects);
+        self.evict_in_script((bytes, SCRIPT_EVICTION, now), (store.index(), used), locks, effects);
     }
 
     /// Evicts keys that are not in `used` until a script can reserve `bytes`, and returns whether it can. At most `share`
@@ -117,7 +117,7 @@ impl Engine {
     pub fn evict_in_script(
         &self,
         (bytes, share, now): (usize, Share, UnixMillis),
-        used: &mut Places,
+        (store, used): (usize, &mut Places),
         locks: &mut Locks<'_>,
         effects: &mut Effects,
     ) -> bool {
@@ -130,7 +130,12 @@ impl Engine {
         let allowance = share.of(self.registry.pressure.limit().bytes).saturating_sub(effects.evicted_bytes);
         let (began, mut freed) = (Instant::now(), Freed::default());
         let shards = (&mut locks.shards(), &is_used as _);
-        self.evictor.make_room_in_script((bytes as u64, allowance), shards, now, &mut freed);
+        self.evictor.make_room_in_script(
+            (self.registry.get(store), bytes as u64, allowance),
+            shards,
+            now,
+            &mut freed,
+        );
         freed.took = began.elapsed();
         effects.add(self.note_freed(freed));
         fits()
@@ -215,7 +220,7 @@ impl Engine {
         let copies = self.registry.all().map(|store| self.registry.record_copies(store)).max();
         let bytes = size.memory(copies.unwrap_or(0));
         let mut freed = Freed::default();
-        self.make_room(bytes, &mut freed);
+        self.make_room(Some(store), bytes, &mut freed);
         effects.add(self.note_freed(freed));
         let reservation = BUDGET.charge(Purpose::Write, bytes)?;
         self.check_replicas(first.command, first.args.view(), store, size).map(|()| reservation)

@@ -133,6 +133,11 @@ fn describe_write(
     oddity.is_some()
 }
 
+/// Whether a command's arguments give its key a TTL.
+pub fn sets_ttl(call: &Call<'_>) -> bool {
+    Expiry::of(call.command.spec.usage, call.args).is_some()
+}
+
 impl Expiry {
     /// The expiry in a command's arguments, if it is positive.
     fn of(kind: Usage, args: Args<'_>) -> Option<Self> {

@@ -154,12 +154,23 @@ pub struct PartitionSize {
     pub bytes: u64,
     /// The keys that an eviction policy may remove.
     pub evictable: u64,
+    /// The part of `evictable` that is within a store's budget.
+    #[serde(default)]
+    pub spared: u64,
+    /// The keys that cannot be evicted, in stores without a budget.
+    #[serde(default)]
+    pub shared_fixed: u64,
 }
 
 impl PartitionSize {
     /// The bytes that cannot be evicted.
     pub fn fixed(self) -> u64 {
         self.bytes.saturating_sub(self.evictable)
+    }
+
+    /// The bytes that may be evicted for a node's limit.
+    pub fn yielding(self) -> u64 {
+        self.evictable.saturating_sub(self.spared)
     }
 }
 

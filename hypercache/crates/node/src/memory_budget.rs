@@ -6,7 +6,7 @@ use hypercache_admin::NodeState;
 use hypercache_base::budget::{BUDGET, Process, Purpose};
 use hypercache_base::memory_policy;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::eviction::{Evictor, Freed};
+use hypercache_store::eviction::Freed;
 use hypercache_system::allocator;
 use hypercache_telemetry::events::memory::ReservationRefused;
 use hypercache_telemetry::{Event, catalogue, process};
@@ -44,8 +44,12 @@ impl Process for ThisProcess {
 
     fn make_room(&self, bytes: usize, holds_locks: bool) {
         if let Some(node) = self.node.upgrade().filter(|node| !node.durability.loading.is_active()) {
-            let make_room = if holds_locks { Evictor::make_room_under_locks } else { Evictor::make_room };
-            make_room(&node.evictor(), bytes as u64, unix_millis(), &mut Freed::default());
+            let (evictor, now, freed) = (node.evictor(), unix_millis(), &mut Freed::default());
+            if holds_locks {
+                evictor.make_room_under_locks(bytes as u64, now, freed);
+            } else {
+                evictor.make_room((None, bytes as u64), now, freed);
+            }
         }
     }
 

@@ -129,6 +129,7 @@ impl Watch {
         let Some(limits) = limits.filter(|limits| limits.process != before) else { return };
         let (limit_bytes, source) = (limits.process.bytes, limits.process.source.word());
         registry.pressure.set_limit(limits.process);
+        registry.apportion();
         BUDGET.change_limit(usize::try_from(limit_bytes).unwrap_or(usize::MAX));
         self.ladder.set_limit(limit_bytes);
         self.target = ResidentTarget::new(limit_bytes);

@@ -136,7 +136,7 @@ impl Registry {
     pub fn reclaim_for_recovery(&self, bytes: u64) -> bool {
         let (pressure, limit) = (&self.pressure, self.pressure.limit().bytes);
         let goal = recovery_ceiling(limit).saturating_sub(bytes);
-        let can_evict = || self.all().any(|store| store.policy().is_some() && store.may_evict());
+        let can_evict = || self.all().any(|it| !it.has_budget() && it.policy().is_some() && it.may_evict());
         limit == 0
             || self.reclaim(goal, Urgency::Full, Duration::MAX) == Relief::Enough
             || !can_evict() && self.measure_process().0.saturating_add(bytes) <= pressure.transfer_ceiling()

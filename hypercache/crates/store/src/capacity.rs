@@ -20,9 +20,10 @@ use hypercache_base::memory_policy::{
 pub use hypercache_config::{PartitionSample as Sample, PartitionSize as Size};
 use smallvec::SmallVec;
 
+use crate::Registry;
+use crate::budgets::HolderLimits;
 use crate::clock::{Moment, unix_millis};
 use crate::streams::Partition;
-use crate::{Registry, Store};
 
 /// How long the other leaders have to evict for a write that has taken a node beyond its slack.
 const GRACE: Duration = Duration::from_secs(5);
@@ -57,6 +58,8 @@ pub struct Holder {
     pub is_local: bool,
     /// Leaders evict down to this size, or refuse writes.
     pub capacity: u64,
+    /// As `capacity`, without memory pressure.
+    pub configured_capacity: u64,
     /// The data that the node's process can hold, regardless of `max_memory`.
     pub process_capacity: u64,
     /// The data size at which the node's memory pressure becomes critical.
@@ -90,7 +93,9 @@ pub(crate) type Sizes = SmallVec<Size, 32>;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Load {
     pub(crate) bytes: u64,
+    /// See `Size::yielding`.
     evictable: u64,
+    shared_fixed: u64,
     own_evictable: u64,
     weight: u64,
     own_weight: u64,
@@ -99,7 +104,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// The bytes that no leader can evict.
+    /// The bytes that no leader can evict for the holder's limit.
     pub(crate) fn fixed(&self) -> u64 {
         self.bytes.saturating_sub(self.evictable)
     }
@@ -123,10 +128,11 @@ impl Layout {
         let mut load = Load::default();
         for (placed, size) in holder.partitions.iter().map(|at| (&self.partitions[*at], sizes[*at])) {
             load.bytes += size.bytes;
-            load.evictable += size.evictable;
+            load.evictable += size.yielding();
+            load.shared_fixed += size.shared_fixed;
             load.weight += placed.weight;
             if placed.role == Role::Leader {
-                load.own_evictable += size.evictable;
+                load.own_evictable += size.yielding();
                 load.own_weight += placed.weight;
             }
         }
@@ -309,29 +315,19 @@ impl Capacity {
     }
 }
 
-/// The number and the bytes of the keys in a shard that `store` can evict.
-fn evictable(store: &Store, shard: usize) -> (u64, u64) {
-    let census = store.keyspace().unprotected_of(shard);
-    let (keys, expiring, bytes) = (census.keys as u64, census.expiring as u64, census.total_bytes() as u64);
-    if keys == 0 || !store.evicts() {
-        (0, 0)
-    } else if expiring < keys && !store.evicts_any_key() {
-        // An estimate: shards do not record the size of their keys with a TTL.
-        (expiring, bytes / keys * expiring)
-    } else {
-        (keys, bytes)
-    }
-}
-
 impl Registry {
     /// The size of a partition on this node. Takes no lock.
     pub fn size_of(&self, partition: Partition) -> Size {
         let mut size = Size::default();
         for store in self.all().filter(|store| store.group() == partition.group) {
             let shards = self.shards_of(partition).map(|shard| (shard, store.keyspace().census_of(shard)));
+            let (is_spared, is_shared) = (!self.yields(store), store.uses_shared_memory());
             for (shard, census) in shards.filter(|(_, census)| census.keys > 0) {
-                size.bytes += census.total_bytes() as u64;
-                size.evictable += evictable(store, shard).1;
+                let (bytes, evictable) = (census.total_bytes() as u64, store.evictable_in(shard).1);
+                size.bytes += bytes;
+                size.evictable += evictable;
+                size.spared += evictable * u64::from(is_spared);
+                size.shared_fixed += bytes.saturating_sub(evictable) * u64::from(is_shared);
             }
         }
         size
@@ -354,7 +350,7 @@ impl Registry {
             return 0;
         };
         let replicas = layout.partitions.iter().filter(|placed| placed.role == Role::Replica);
-        replicas.map(|placed| self.size_of(placed.partition).evictable).sum()
+        replicas.map(|placed| self.size_of(placed.partition).yielding()).sum()
     }
 
     /// The part of `used_bytes` that other nodes lead.
@@ -368,6 +364,9 @@ impl Registry {
 
     /// Replaces the layout, and starts to compress or evict if it requires that.
     pub fn set_layout(&self, mut layout: Layout) {
+        if layout.limit_changes == self.capacity.limit_changes() {
+            self.set_holder_limits(self.limits_of_holders(&layout));
+        }
         let (capacity, sizes, now) = (&self.capacity, layout.sizes(self), unix_millis());
         for at in 0..layout.holders.len() {
             layout.holders[at].cold_keys = layout.cold_keys(&layout.holders[at], &sizes, now);
@@ -390,6 +389,23 @@ impl Registry {
         if is_sample_spent {
             self.note_memory_change();
         }
+    }
+
+    fn limits_of_holders(&self, layout: &Layout) -> HolderLimits {
+        let (mut limits, reserved) = (HolderLimits::NONE, self.budget_bytes());
+        let sizes = (reserved != 0).then(|| layout.sizes(self));
+        for holder in layout.holders.iter().filter(|holder| holder.capacity != u64::MAX) {
+            limits.capacity_bytes = limits.capacity_bytes.min(holder.configured_capacity);
+            limits.usable_bytes = limits.usable_bytes.min(holder.capacity);
+            let Some(sizes) = &sizes else { continue };
+            // Until the next layout, the holder is assumed to get whatever this node gets.
+            let own = sizes.iter().zip(&layout.partitions).filter(|(_, placed)| placed.role != Role::Remote);
+            let own: u64 = own.map(|(size, _)| size.shared_fixed).sum();
+            let shared = holder.capacity.saturating_sub(reserved).saturating_add(own);
+            let shared = shared.saturating_sub(layout.load(holder, sizes).shared_fixed);
+            limits.shared_bytes = limits.shared_bytes.min(shared);
+        }
+        limits
     }
 
     /// Whether the data has grown or shrunk enough for a report since the layout was set.

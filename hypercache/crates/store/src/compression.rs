@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 pub use background::Compressor;
-use hypercache_base::memory_policy::Fill;
+use hypercache_base::memory_policy::data_capacity;
 use hypercache_config::ValueCompression;
 use hypercache_data::keyspace::compression::{Batch, Goal, Pass};
 pub use hypercache_data::keyspace::compression::{Sample, Trial};
@@ -233,11 +233,7 @@ impl Registry {
     /// The most data that this node can hold; `u64::MAX` without a limit.
     #[inline]
     pub fn data_limit_bytes(&self) -> u64 {
-        let of_process = match self.pressure.limit().bytes {
-            0 => u64::MAX,
-            limit => Fill::CAPACITY.data_within(limit),
-        };
-        or_unlimited(self.eviction_target_bytes()).min(of_process)
+        data_capacity(or_unlimited(self.eviction_target_bytes()), self.pressure.limit().bytes)
     }
 }
 

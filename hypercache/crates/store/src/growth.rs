@@ -10,6 +10,7 @@ use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
 use hypercache_base::memory_policy::{BOOKKEEPING, DRAINING_EXCESS, FULL_RECLAIM, bookkeeping_ceiling};
 
 use crate::admission::Arrival;
+use crate::capacity::Holder;
 use crate::pressure::Level;
 use crate::registry::{LimitKind, LimitReached};
 use crate::streams::Partition;
@@ -42,9 +43,9 @@ impl Registry {
     ) -> Result<Reservation<'static>, LimitReached> {
         HAS_GROWN.set(true);
         if purpose == Purpose::Bookkeeping {
-            self.admit_to_store(store, bytes)?;
-            if let Some(limit) = self.node_limit().filter(|it| it.bookkeeping_room() < bytes as i128)
-                && !self.all().any(Store::may_evict)
+            admit_to_budget(store, bytes)?;
+            if let Some(limit) = self.node_limit(store).filter(|it| it.bookkeeping_room() < bytes as i128)
+                && !self.may_evict_for_node()
             {
                 return Err(limit);
             }
@@ -54,7 +55,7 @@ impl Registry {
         let grown = held.saturating_sub(HELD.get()).min(BYTES_MIN as u64);
         let bytes = bytes.max(grown as usize);
         if self.streams().is_some() {
-            self.admit_on_replicas(self.section(store, shard).partition, purpose, bytes)?;
+            self.admit_on_replicas((store, self.section(store, shard).partition), purpose, bytes)?;
         }
         BUDGET.charge(purpose, bytes).inspect(|_| HELD.set(held)).map_err(|_| LimitReached {
             reason: LimitKind::Process,
@@ -66,14 +67,12 @@ impl Registry {
     /// The part of `admit_growth` that applies to data from another store.
     pub fn admit_to_store(&self, store: &Store, bytes: usize) -> Result<(), LimitReached> {
         HAS_GROWN.set(true);
-        store_limit(store)
-            .filter(|it| it.bookkeeping_room() < bytes as i128 && !store.may_evict())
-            .map_or(Ok(()), Err)
+        self.shared_limit(store, bytes as u64).map_or_else(|| admit_to_budget(store, bytes), Err)
     }
 
     fn admit_on_replicas(
         &self,
-        partition: Partition,
+        (store, partition): (&Store, Partition),
         purpose: Purpose,
         bytes: usize,
     ) -> Result<(), LimitReached> {
@@ -85,6 +84,7 @@ impl Registry {
         let (sizes, mut all_have_room) = (layout.sizes(self), true);
         for holder in layout.holders.iter().filter(|holder| !holder.is_local) {
             let limit_bytes = match purpose {
+                Purpose::Bookkeeping if store.has_budget() => holder.ceiling,
                 Purpose::Bookkeeping => holder.bookkeeping_ceiling(),
                 _ => holder.ceiling.saturating_add(DRAINING_EXCESS.of(holder.process_capacity)),
             };
@@ -102,9 +102,14 @@ impl Registry {
         Ok(())
     }
 
-    fn node_limit(&self) -> Option<LimitReached> {
+    /// The node's limit, unless the store has a budget.
+    fn node_limit(&self, store: &Store) -> Option<LimitReached> {
         let (used_bytes, limit_bytes) = (self.held_bytes(), self.limit_bytes());
-        (limit_bytes != 0).then_some(LimitReached { reason: LimitKind::Node, used_bytes, limit_bytes })
+        (limit_bytes != 0 && !store.has_budget()).then_some(LimitReached {
+            reason: LimitKind::Node,
+            used_bytes,
+            limit_bytes,
+        })
     }
 
     /// How much bookkeeping a store has room for, and the limit that determines this. `None` if the store evicts keys.
@@ -113,14 +118,14 @@ impl Registry {
             return None;
         }
         let evictable: i128 =
-            self.all().filter(|it| it.may_evict()).map(|it| i128::from(it.unprotected_bytes())).sum();
+            self.all().filter(|it| self.yields(it)).map(|it| i128::from(it.evictable_bytes())).sum();
         // An entry that gets a TTL may move, and its old memory is reclaimed only once `FULL_RECLAIM` has accumulated.
         let limit = self.pressure.limit().bytes;
         let taken =
             self.measure_process().0 + (BUDGET.reserved_bytes() + BYTES_MIN) as u64 + FULL_RECLAIM.of(limit);
         let ceiling = if limit == 0 { u64::MAX } else { BOOKKEEPING.of(limit) };
         let of_process = (i128::from(ceiling) - i128::from(taken), LimitKind::Process);
-        let of_node = self.node_limit().map(|it| (it.bookkeeping_room(), it.reason));
+        let of_node = self.node_limit(store).map(|it| (it.bookkeeping_room(), it.reason));
         let shared = of_node.into_iter().chain([of_process]).map(|(room, kind)| (room + evictable, kind));
         shared
             .chain(store_limit(store).map(|it| (it.bookkeeping_room(), it.reason)))
@@ -134,9 +139,8 @@ impl Registry {
         let layout = self.capacity.layout().filter(|_| !store.group().is_sharded())?;
         let (sizes, partition) = (layout.sizes(self), self.section(store, 0).partition);
         let replicas = layout.holders.iter().filter(|it| !it.is_local && layout.leads_on(it, partition));
-        replicas
-            .map(|it| i128::from(it.bookkeeping_ceiling()) - i128::from(layout.load(it, &sizes).fixed()))
-            .min()
+        let ceiling = |it: &Holder| if store.has_budget() { it.ceiling } else { it.bookkeeping_ceiling() };
+        replicas.map(|it| i128::from(ceiling(it)) - i128::from(layout.load(it, &sizes).fixed())).min()
     }
 
     /// Prepares for a write that is not refused before it runs. The caller holds no lock. Returns whether the caller
@@ -150,6 +154,12 @@ impl Registry {
         }
         HAS_GROWN.take() && self.all().any(Store::evicts)
     }
+}
+
+fn admit_to_budget(store: &Store, bytes: usize) -> Result<(), LimitReached> {
+    store_limit(store)
+        .filter(|it| it.bookkeeping_room() < bytes as i128 && !store.may_evict())
+        .map_or(Ok(()), Err)
 }
 
 fn store_limit(store: &Store) -> Option<LimitReached> {

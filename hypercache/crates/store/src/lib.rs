@@ -5,6 +5,7 @@
 //! next one.
 
 pub mod admission;
+pub mod budgets;
 pub mod capacity;
 pub mod captures;
 pub mod clock;
@@ -87,6 +88,8 @@ pub struct Store {
     is_shadow: AtomicBool,
     /// When a restore of this store alone was last announced.
     announced: clock::Moment,
+    /// Its `fixed_bytes` when the shared memory last had room.
+    fixed_mark: AtomicU64,
     pub evictions: Evictions,
     compression: compression::Compression,
     keyspace: OnceLock<Keyspace>,
@@ -220,7 +223,7 @@ impl Store {
         self.rules.load().name.clone()
     }
 
-    /// The store's own memory limit; 0 means none.
+    /// The store's budget: its `max_memory`, or less if the budgets are scaled down. 0 means none.
     #[inline]
     pub fn limit_bytes(&self) -> u64 {
         self.limit_bytes.load(Relaxed)
@@ -280,9 +283,10 @@ impl Store {
         self.keyspace().census()
     }
 
+    /// The budget follows with `Registry::apportion`.
     fn set_rules(&self, rules: config::Store) {
         let millis = u64::try_from(rules.default_ttl.as_millis()).unwrap_or(u64::MAX);
-        self.limit_bytes.store(rules.max_memory, Relaxed);
+        self.fixed_mark.store(u64::MAX, Relaxed);
         self.default_ttl_ms.store(millis, Relaxed);
         self.has_protection.store(!rules.no_evict_prefixes.is_empty(), Relaxed);
         self.group.store(rules.group(self.index).id(), Relaxed);

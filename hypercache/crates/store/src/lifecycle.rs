@@ -168,6 +168,7 @@ impl Registry {
             store.protect(&[&before, &after], &mut held);
         }
         store.set_rules(after);
+        self.apportion();
         if has_new_prefixes {
             store.protect(&[&store.rules()], &mut held);
         }

@@ -21,6 +21,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::StoreWriteRefused;
 use parking_lot::Mutex;
 
+use crate::budgets::{HolderLimits, Ledger};
 use crate::capacity::Capacity;
 use crate::captures::Captures;
 use crate::events::Interests;
@@ -66,6 +67,7 @@ pub struct Registry {
     limit_bytes: AtomicU64,
     /// The approximate size of all stores, which every write compares with the limit.
     held: Arc<ByteSum>,
+    pub(super) ledger: Ledger,
     limits: ArcSwap<Limits>,
     pub interests: Interests,
     /// Set by `CONFIG SET hz`.
@@ -155,6 +157,7 @@ impl Registry {
     /// Sets the process's memory limit, which determines memory pressure and the budget for diagnostics.
     pub fn with_process_limit(self, limit: config::ProcessLimit) -> Self {
         self.pressure.set_limit(limit);
+        self.apportion();
         self.share_diagnostics();
         self
     }
@@ -374,10 +377,12 @@ impl Registry {
         slot.locks.clear();
         slot.evictions.begin();
         slot.protect(&[&rules], held);
+        slot.limit_bytes.store(rules.max_memory, Relaxed);
         slot.set_rules(rules);
         self.advance();
         slot.turn();
         self.live.fetch_or(1 << slot.index(), Release);
+        self.apportion();
     }
 
     /// Marks a slot as vacant. All its shards are locked and empty.
@@ -389,6 +394,7 @@ impl Registry {
         self.live.fetch_and(!(1 << slot.index()), Release);
         slot.note_layout();
         slot.turn();
+        self.apportion();
     }
 
     /// The limit on all stores together; 0 means none.
@@ -400,6 +406,7 @@ impl Registry {
     pub fn set_limit_bytes(&self, bytes: u64) {
         if self.limit_bytes.swap(bytes, Relaxed) != bytes {
             self.capacity.note_limit_change();
+            self.set_holder_limits(HolderLimits::NONE);
             self.note_memory_change();
         }
     }
@@ -470,11 +477,13 @@ impl Registry {
         if let Some(reached) = self.pressure_limit() {
             return Some(reached);
         }
-        if store.limit_bytes() != 0 {
+        if store.has_budget() {
             let (used_bytes, limit_bytes) = (store.census().total_bytes() as u64, store.limit_bytes());
-            if used_bytes + Self::ENTRY_BYTES_MIN > limit_bytes && !store.may_evict() {
-                return Some(LimitReached { reason: LimitKind::Store, used_bytes, limit_bytes });
-            }
+            let is_full = used_bytes + Self::ENTRY_BYTES_MIN > limit_bytes && !store.may_evict();
+            return is_full.then_some(LimitReached { reason: LimitKind::Store, used_bytes, limit_bytes });
+        }
+        if let Some(reached) = self.shared_limit(store, 0) {
+            return Some(reached);
         }
         let limit_bytes = self.limit_bytes();
         if limit_bytes == 0 {
@@ -483,7 +492,7 @@ impl Registry {
         let used_bytes = self.used_bytes();
         let full = used_bytes + Self::ENTRY_BYTES_MIN > limit_bytes;
         let reached = LimitReached { reason: LimitKind::Node, used_bytes, limit_bytes };
-        (full && !self.all().any(|store| store.may_evict())).then_some(reached)
+        (full && !self.may_evict_for_node()).then_some(reached)
     }
 }
 
@@ -491,6 +500,7 @@ named_enum! {
     /// The memory limit that refuses a write.
     pub enum LimitKind as label {
         Store = "store_limit",
+        Shared = "shared_limit",
         Node = "node_limit",
         Replica = "replica_limit",
         Process = "memory_pressure",

@@ -33,7 +33,7 @@ impl Registry {
         let (process, size) = (self.pressure.limit(), |bytes: u64| human::bytes(bytes as f64));
         let (step, bytes) = match kind {
             LimitKind::Process | LimitKind::Replica => return process.remedy(),
-            LimitKind::Node => {
+            LimitKind::Node | LimitKind::Shared => {
                 let bytes = self.limit_bytes();
                 (format!("Raise maxmemory ({}) with CONFIG SET maxmemory", size(bytes)), bytes)
             }

@@ -213,6 +213,7 @@ impl Reporter {
                 holders.push(Holder {
                     is_local: node == me,
                     capacity: limits.capacity(),
+                    configured_capacity: limits.configured_capacity(),
                     process_capacity: limits.process_capacity(),
                     ceiling,
                     partitions: admitted.partitions.iter().filter_map(index).collect(),

@@ -408,7 +408,7 @@ impl Host for ScriptHost<'_, '_, '_> {
         let has_begun = self.effects.changes > 0 || self.session.in_transaction;
         let wanted =
             (bytes, if has_begun { SCRIPT_EVICTION } else { EVICTING_RESERVATION }, self.session.now());
-        self.dispatch.engine.evict_in_script(wanted, used, locks, &mut self.effects)
+        self.dispatch.engine.evict_in_script(wanted, (self.session.store, used), locks, &mut self.effects)
     }
 
     fn may_run(&mut self, args: Args<'_>) -> Option<bool> {

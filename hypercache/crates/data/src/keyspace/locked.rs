@@ -105,6 +105,7 @@ impl<'a> LockedShard<'a> {
         self.sizes.expiring.store(self.shard.expiring(), Relaxed);
         self.sizes.expiring_in_part.store(self.shard.expiring_in_part(), Relaxed);
         self.sizes.bytes.store(self.shard.entry_bytes(), Relaxed);
+        self.sizes.expiring_bytes.store(self.shard.expiring_bytes, Relaxed);
         self.sizes.sessions.store(self.shard.session_count(), Relaxed);
         let empty = total.empty_table + self.shard.least_usage_bytes();
         let table = self.shard.overhead_bytes().saturating_sub(empty);

@@ -108,6 +108,7 @@ struct Sizes {
     expiring: AtomicUsize,
     expiring_in_part: AtomicUsize,
     bytes: AtomicUsize,
+    expiring_bytes: AtomicUsize,
     sessions: AtomicUsize,
     table: AtomicUsize,
     recall: AtomicUsize,
@@ -130,6 +131,8 @@ pub struct Census {
     pub expiring_in_part: usize,
     /// Bytes of the entries.
     pub bytes: usize,
+    /// Bytes of the entries with a deadline, except in session mode.
+    pub expiring_bytes: usize,
     /// Sessions, in session mode.
     pub sessions: usize,
     /// Table overhead in bytes, beyond the overhead of empty tables.
@@ -354,6 +357,7 @@ impl Keyspace {
             census.expiring += of_shard.expiring;
             census.expiring_in_part += of_shard.expiring_in_part;
             census.bytes += of_shard.bytes;
+            census.expiring_bytes += of_shard.expiring_bytes;
             census.sessions += of_shard.sessions;
             census.table_bytes += of_shard.table_bytes;
         }
@@ -408,6 +412,7 @@ impl Keyspace {
             expiring: sizes.expiring.load(Relaxed),
             expiring_in_part: sizes.expiring_in_part.load(Relaxed),
             bytes: sizes.bytes.load(Relaxed),
+            expiring_bytes: sizes.expiring_bytes.load(Relaxed),
             sessions: sizes.sessions.load(Relaxed),
             table_bytes: sizes.table.load(Relaxed),
         }
@@ -417,6 +422,11 @@ impl Keyspace {
     /// shard.
     pub fn approximate_bytes(&self) -> usize {
         self.total.bytes.get()
+    }
+
+    /// The most by which `approximate_bytes` can be off.
+    pub fn unpublished_bytes_max(&self) -> u64 {
+        (self.shards.len() * locked::UNPUBLISHED_BYTES) as u64
     }
 
     /// Visits at least `count` entries in hash order, starting at `from` and locking one shard at a time.

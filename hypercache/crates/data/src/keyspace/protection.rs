@@ -11,18 +11,18 @@ use crate::keyspace::{Census, Keyspace};
 #[derive(Debug, Default)]
 pub(super) struct Published {
     has_prefixes: AtomicBool,
-    /// The number of protected keys, the number of protected keys with a deadline, and the bytes of their entries.
-    protected: [AtomicUsize; 3],
-    /// The same three figures for the unprotected keys, followed by their share of the table's bytes.
-    unprotected: [AtomicUsize; 4],
+    /// The fields of `Protected`.
+    protected: [AtomicUsize; 4],
+    /// The same figures for the unprotected keys, followed by their share of the table's bytes.
+    unprotected: [AtomicUsize; 5],
 }
 
 impl Published {
     /// Publishes the protected and the unprotected sizes. `None` means that the shard has no protected prefixes.
     pub(super) fn store(&self, sizes: Option<(Protected, Census)>) {
         if let Some((it, rest)) = sizes {
-            let values =
-                [it.keys, it.expiring, it.bytes, rest.keys, rest.expiring, rest.bytes, rest.table_bytes];
+            let of_rest = [rest.keys, rest.expiring, rest.bytes, rest.expiring_bytes, rest.table_bytes];
+            let values = [it.keys, it.expiring, it.bytes, it.expiring_bytes].into_iter().chain(of_rest);
             let cells = self.protected.iter().chain(&self.unprotected);
             cells.zip(values).for_each(|(cell, value)| cell.store(value, Relaxed));
         }
@@ -35,12 +35,13 @@ impl Keyspace {
     pub fn protected(&self) -> Protected {
         let mut sum = Protected::default();
         for slot in self.shards.iter().filter(|slot| slot.sizes.protection.has_prefixes.load(Acquire)) {
-            let [keys, expiring, bytes] =
+            let [keys, expiring, bytes, expiring_bytes] =
                 slot.sizes.protection.protected.each_ref().map(|it| it.load(Relaxed));
             sum = Protected {
                 keys: sum.keys + keys,
                 expiring: sum.expiring + expiring,
                 bytes: sum.bytes + bytes,
+                expiring_bytes: sum.expiring_bytes + expiring_bytes,
             };
         }
         sum
@@ -53,9 +54,9 @@ impl Keyspace {
         if !published.has_prefixes.load(Acquire) {
             return self.census_of(shard);
         }
-        let [keys, expiring, bytes, table_bytes] =
+        let [keys, expiring, bytes, expiring_bytes, table_bytes] =
             published.unprotected.each_ref().map(|it| it.load(Relaxed));
-        Census { keys, expiring, bytes, table_bytes, ..Census::default() }
+        Census { keys, expiring, bytes, expiring_bytes, table_bytes, ..Census::default() }
     }
 
     /// The bytes of the protected keys in a shard, with their share of the table.

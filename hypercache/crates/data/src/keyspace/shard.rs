@@ -143,6 +143,8 @@ pub struct Shard {
     removals: Removals,
     journal: Journal,
     entry_bytes: usize,
+    /// The part of `entry_bytes` that has a deadline.
+    pub(super) expiring_bytes: usize,
     /// Set if keys with some prefixes are never evicted.
     protection: Option<Box<Protection>>,
     /// The point-in-time capture in progress.
@@ -172,6 +174,7 @@ impl Shard {
             removals: Removals::new(setup.miss_history_of_shard(prefix_bits)),
             journal: Journal::new(setup.key_journal_of_shard(prefix_bits)),
             entry_bytes: 0,
+            expiring_bytes: 0,
             protection: None,
             clock: 0,
             capture: None,

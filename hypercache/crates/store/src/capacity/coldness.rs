@@ -5,7 +5,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::eviction::Order;
 use hypercache_data::value::split_mix;
 
-use super::{Holder, Layout, Role, Sample, Size, evictable};
+use super::{Holder, Layout, Role, Sample, Size};
 use crate::Registry;
 use crate::clock::stopwatch;
 use crate::streams::Partition;
@@ -26,17 +26,17 @@ impl Registry {
     /// Samples a partition's evictable keys, from each shard in proportion to its size. Skips contended shards.
     pub fn sample_of(&self, partition: Partition, now: UnixMillis) -> Sample {
         let (mut sample, mut seed) = (Sample::default(), stopwatch());
-        let step = self.size_of(partition).evictable.div_ceil(SAMPLE_KEYS);
+        let step = self.size_of(partition).yielding().div_ceil(SAMPLE_KEYS);
         if step == 0 {
             return sample;
         }
         let mut passed = split_mix::next(&mut seed) % step;
-        for store in self.all().filter(|store| store.group() == partition.group) {
+        for store in self.all().filter(|store| store.group() == partition.group && self.yields(store)) {
             let (keyspace, policy) = (store.keyspace(), store.policy());
             let is_by_deadline = policy.is_some_and(|policy| policy.order == Order::Deadline);
             let times = if is_by_deadline { &mut sample.deadlines } else { &mut sample.accesses };
             for at in self.shards_of(partition) {
-                let (keys, bytes) = evictable(store, at);
+                let (keys, bytes) = store.evictable_in(at);
                 // The shard may have grown since `step` was computed.
                 let count = ((passed + bytes) / step).min(SAMPLE_KEYS);
                 passed = (passed + bytes) % step;
@@ -57,10 +57,10 @@ impl Layout {
     /// See `Holder::cold_keys`.
     pub(super) fn cold_keys(&self, holder: &Holder, sizes: &[Size], now: UnixMillis) -> u64 {
         let (mut accesses, mut deadlines) = (Vec::new(), Vec::new());
-        for &at in holder.partitions.iter().filter(|at| sizes[**at].evictable > 0) {
+        for &at in holder.partitions.iter().filter(|at| sizes[**at].yielding() > 0) {
             let (placed, sample) = (&self.partitions[at], &self.partitions[at].sample);
             let count = (sample.accesses.len() + sample.deadlines.len()) as f64;
-            let bytes = sizes[at].evictable as f64 / count;
+            let bytes = sizes[at].yielding() as f64 / count;
             let own_keys = if placed.role == Role::Leader { sample.keys as f64 / count } else { 0.0 };
             let point = |&time: &UnixMillis| Point { time, bytes, own_keys };
             accesses.extend(sample.accesses.iter().map(point));

@@ -11,6 +11,7 @@ fn holder(partitions: usize) -> Holder {
     Holder {
         is_local: false,
         capacity: CAPACITY,
+        configured_capacity: CAPACITY,
         process_capacity: CAPACITY,
         ceiling: u64::MAX,
         partitions: (0..partitions).collect(),
@@ -30,7 +31,7 @@ fn layout(leaders: &[(u64, Sample)], own: usize) -> (Layout, Vec<Size>) {
     let placed = |(at, (bytes, sample)): (usize, &(u64, Sample))| Placed {
         partition: Partition { group: PlacementGroup::sharded(2), number: at as u16 },
         role: if at == own { Role::Leader } else { Role::Remote },
-        reported: Size { bytes: *bytes, evictable: *bytes },
+        reported: Size { bytes: *bytes, evictable: *bytes, ..Size::default() },
         sample: sample.clone(),
         weight: 1,
     };
@@ -119,7 +120,7 @@ proptest! {
         let (evictable, weight) = leaders.iter().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         let (bytes, mut evicted) = (fixed + evictable, 0);
         for (own_evictable, own_weight) in leaders {
-            let load = Load { bytes, evictable, own_evictable, weight, own_weight, cold_keys: None };
+            let load = Load { shared_fixed: 0, bytes, evictable, own_evictable, weight, own_weight, cold_keys: None };
             let excess = holder(0).own_excess(&load, 0);
             prop_assert!(excess == 0 || own_evictable - excess >= (CAPACITY - fixed) / weight * own_weight);
             evicted += excess;

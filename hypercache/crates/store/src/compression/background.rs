@@ -9,7 +9,6 @@ use hypercache_config::ValueCompression;
 use hypercache_data::keyspace::compression::{Goal, Pass};
 use hypercache_data::keyspace::entry::UnixMillis;
 
-use crate::compression::or_unlimited;
 use crate::slices::{Slices, thread_time};
 use crate::{Registry, Store};
 
@@ -96,7 +95,7 @@ impl Registry {
             return Goal::Force;
         }
         let is_active = store.keyspace().compression().goal().compresses();
-        let share = || node_share.max(store.plain_bytes() as f64 / or_unlimited(store.limit_bytes()) as f64);
+        let share = || node_share.max(self.own_plain_share(store));
         let threshold = if is_active { COMPRESSION_STOP } else { COMPRESSION_START };
         match store.rules.load().value_compression {
             _ if store.is_rescuing() => Goal::Compress,
@@ -105,6 +104,15 @@ impl Registry {
             ValueCompression::No if store.keyspace().compression_figures().keys > 0 => Goal::Expand,
             _ => Goal::Keep,
         }
+    }
+
+    /// The share of its budget or of the shared memory that a store's data would fill without compression.
+    fn own_plain_share(&self, store: &Store) -> f64 {
+        let shares_limit = |other: &&Store| {
+            other.index() == store.index() || store.uses_shared_memory() && other.uses_shared_memory()
+        };
+        let plain: u64 = self.all().filter(shares_limit).map(Store::plain_bytes).sum();
+        plain as f64 / self.own_limit_bytes(store).max(1) as f64
     }
 
     /// The largest share of a node's limit that the data would fill without compression, among this node and the nodes
@@ -123,10 +131,12 @@ impl Registry {
         let of_holders =
             self.holder_loads().map(|(bytes, capacity)| held.saturating_add(capacity).saturating_sub(bytes));
         let joint = of_holders.fold(self.data_limit_bytes(), u64::min);
-        store.keyspace().compression().set_room(
-            or_unlimited(store.limit_bytes()),
-            joint,
-            store.is_evicting(),
-        );
+        let mut own = self.own_limit_bytes(store);
+        if own != u64::MAX && !store.has_budget() {
+            own = own
+                .saturating_add(store.census().total_bytes() as u64)
+                .saturating_sub(self.shared_fixed_bytes());
+        }
+        store.keyspace().compression().set_room(own, joint, store.is_evicting());
     }
 }

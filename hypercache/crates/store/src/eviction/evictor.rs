@@ -62,8 +62,21 @@ enum End {
 #[derive(Clone, Copy)]
 enum Scope<'a> {
     One(&'a Store),
+    /// The node. Only the stores that `Registry::yields` names lose keys for it.
     All,
 }
+
+impl Scope<'_> {
+    fn covers(self, store: &Store) -> bool {
+        match self {
+            Self::One(only) => only.index() == store.index(),
+            Self::All => true,
+        }
+    }
+}
+
+/// Selects stores.
+type Stores<'a> = &'a dyn Fn(&Store) -> bool;
 
 pub struct Evictor {
     registry: Arc<Registry>,
@@ -94,9 +107,15 @@ impl Evictor {
     /// Evicts about `bytes` of single keys. Returns the bytes freed, which are 0 only if no key is evictable.
     pub fn evict_loaded(&self, bytes: u64, now: UnixMillis) -> u64 {
         let (mut freed, has_policy) = (Freed::default(), |store: &Store, _: usize| store.policy().is_some());
+        let registry = &*self.registry;
+        // What the other stores hold beyond the shared memory is no reason to evict from a budget.
+        let shared = registry.shared_fixed_bytes().min(registry.budgets().shared_bytes());
+        let room = registry.used_bytes().saturating_sub(bytes + shared);
         while freed.bytes < bytes {
+            let shares =
+                self.shares_where(|store| !store.has_budget() || registry.exceeds_share(store, room));
             let left = bytes - freed.bytes;
-            if self.free((Scope::All, Some(&has_policy)), left, u32::MAX, now, &mut freed) != End::Later {
+            if self.free_from((&shares, Some(&has_policy)), left, u32::MAX, now, &mut freed) != End::Later {
                 break;
             }
         }
@@ -122,7 +141,19 @@ impl Evictor {
     /// Whether `evict_for_write` and `make_room` would do nothing.
     #[inline(always)]
     pub fn has_room(&self, store: &Store, wanted: u64) -> bool {
-        self.exceeded_limits(store, wanted) == (false, false) && self.fits_in_process(wanted)
+        self.exceeded_limits(store, wanted) == (false, false)
+            && self.fits_in_process(wanted)
+            && self.registry.shared_limit(store, wanted).is_none()
+    }
+
+    /// Compresses values for a write that the shared memory has no room for. Returns its limit if that is not enough.
+    #[cold]
+    pub fn compress_shared(&self, store: &Store, wanted: u64) -> Option<LimitReached> {
+        let LimitReached { used_bytes, limit_bytes, .. } = self.registry.shared_limit(store, wanted)?;
+        let over = (used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(limit_bytes);
+        let is_sharing = |store: &Store| store.uses_shared_memory();
+        let (may_proceed, _) = self.compress_for_write(&is_sharing, (over, limit_bytes), over);
+        self.registry.shared_limit(store, wanted).filter(|_| !may_proceed)
     }
 
     #[inline(always)]
@@ -171,18 +202,20 @@ impl Evictor {
             let limit = store.limit_bytes();
             reached = self.clear(Scope::One(store), (LimitKind::Store, limit), write, now, &mut freed);
         }
-        if all_over && reached.is_none() {
+        // A store with a budget only takes back what others have borrowed.
+        if all_over && reached.is_none() && (!store.has_budget() || self.registry.may_evict_for_node()) {
             let target = self.registry.eviction_target_bytes();
             let blocking = self.clear(Scope::All, (LimitKind::Node, target), write, now, &mut freed);
             // Missing a target that comes from memory pressure does not refuse the write; only the configured limit
             // does.
             let own = self.registry.limit_bytes();
             let passes = |blocking: &LimitReached| {
-                target == own || own != 0 && blocking.used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN) > own
+                let after = blocking.used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN);
+                !store.has_budget() && (target == own || own != 0 && after > own)
             };
             reached = blocking.filter(passes).map(|blocking| LimitReached { limit_bytes: own, ..blocking });
         }
-        reached = self.clear_process(arrival, now, &mut freed).or(reached);
+        reached = self.clear_process((store, arrival), now, &mut freed).or(reached);
         freed.took = began.elapsed();
         if freed.keys > 0 {
             store.evictions.stripe().tally.worked(nanoseconds(freed.took));
@@ -194,6 +227,7 @@ impl Evictor {
     pub fn relieve(&self, now: UnixMillis, time: Duration) -> (Freed, bool) {
         self.registry.all().for_each(|store| store.train_if_provisional(&self.registry.pressure));
         let (mut freed, mut more) = (Freed::default(), self.registry.fit_tolerated());
+        self.registry.mark_fixed_bytes();
         let until = Instant::now() + time;
         for store in self.registry.all() {
             let limit = store.limit_bytes();
@@ -217,7 +251,7 @@ impl Evictor {
             if over == 0 {
                 break End::Enough;
             }
-            match self.compress(scope, over.min(COMPRESSION_STEP_BYTES)) {
+            match self.compress(&|store| scope.covers(store), over.min(COMPRESSION_STEP_BYTES)) {
                 (Relief::Exhausted, 0) if self.registry.tolerates_loaded(over, limit) => break End::Enough,
                 (Relief::Exhausted, 0) => {}
                 (_, 1..) if Instant::now() < until => continue,
@@ -240,20 +274,17 @@ impl Evictor {
         end
     }
 
-    fn compress(&self, scope: Scope<'_>, bytes: u64) -> (Relief, u64) {
-        match scope {
-            Scope::One(store) => self.registry.compress_for(std::iter::once(store), bytes),
-            Scope::All => self.registry.compress_for(self.registry.all(), bytes),
-        }
+    fn compress(&self, among: Stores<'_>, bytes: u64) -> (Relief, u64) {
+        self.registry.compress_for(self.registry.all().filter(|store| among(store)), bytes)
     }
 
     /// Compresses values for a write that would exceed `limit` by `over` bytes. Returns whether the write may then
     /// proceed without eviction, and the bytes freed. A `quota` of the whole excess means that the write would be refused.
-    fn compress_for_write(&self, scope: Scope<'_>, (over, limit): (u64, u64), quota: u64) -> (bool, u64) {
+    fn compress_for_write(&self, among: Stores<'_>, (over, limit): (u64, u64), quota: u64) -> (bool, u64) {
         let (mut freed, mut waited) = (0, Duration::ZERO);
         let tolerance = WAITING_BYTES_MIN.max(WAITING_EXCESS.of(limit)).min(limit);
         loop {
-            let (relief, bytes) = self.compress(scope, quota - freed);
+            let (relief, bytes) = self.compress(among, quota - freed);
             freed += bytes;
             match relief {
                 Relief::Enough => return (true, freed),
@@ -294,7 +325,7 @@ impl Evictor {
     ) -> Option<LimitReached> {
         let may_evict = match scope {
             Scope::One(store) => store.evicts(),
-            Scope::All => self.registry.all().any(Store::evicts),
+            Scope::All => self.registry.all().any(|store| store.evicts() && self.registry.yields(store)),
         };
         let excess = |used_bytes: u64| {
             (used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(limit_bytes)
@@ -305,7 +336,8 @@ impl Evictor {
         if over > 0 && wanted <= limit_bytes {
             // A write that would be refused has to free all of the excess.
             let quota = if may_evict { over.min(quota) } else { over };
-            let (may_proceed, compressed) = self.compress_for_write(scope, (over, limit_bytes), quota);
+            let (may_proceed, compressed) =
+                self.compress_for_write(&|store| scope.covers(store), (over, limit_bytes), quota);
             if may_proceed {
                 if quota < over {
                     self.registry.eviction.wake();

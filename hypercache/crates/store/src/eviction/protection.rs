@@ -33,12 +33,6 @@ impl Store {
         (0..keyspace.shards()).map(|shard| keyspace.protected_bytes_of(shard) as u64).sum()
     }
 
-    /// The memory of the other keys. Takes no lock.
-    pub fn unprotected_bytes(&self) -> u64 {
-        let keyspace = self.keyspace();
-        (0..keyspace.shards()).map(|shard| keyspace.unprotected_of(shard).total_bytes() as u64).sum()
-    }
-
     /// Protects the keys that any of these settings protects. `held` has all shards, or is empty to make this method
     /// lock one shard at a time.
     pub(crate) fn protect(&self, settings: &[&config::Store], held: &mut [LockedShard<'_>]) {

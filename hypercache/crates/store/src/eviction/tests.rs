@@ -213,13 +213,20 @@ fn overfill_replica(registry: &Registry, awaits_compression: bool) -> [Partition
         let partition = Partition { group: registry.get(0).unwrap().group(), number };
         let last_access = if role == Role::Leader { 1 } else { 1_000_000 };
         let sample = Sample { keys: 5000, accesses: vec![last_access; 32], deadlines: Vec::new() };
-        Placed { partition, role, reported: Size { bytes, evictable: bytes }, sample, weight: 1 }
+        Placed {
+            partition,
+            role,
+            reported: Size { bytes, evictable: bytes, ..Size::default() },
+            sample,
+            weight: 1,
+        }
     };
     let partitions = vec![placed(0, Role::Leader, 0), placed(1, Role::Remote, 2 * CAPACITY)];
     let own = [partitions[0].partition];
     let replica = Holder {
         is_local: false,
         capacity: CAPACITY,
+        configured_capacity: CAPACITY,
         process_capacity: CAPACITY,
         ceiling: CAPACITY,
         partitions: vec![0, 1],

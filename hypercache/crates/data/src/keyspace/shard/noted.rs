@@ -55,6 +55,11 @@ impl Noted {
         Self { deadline, ..self }
     }
 
+    #[inline(always)]
+    pub(super) fn expiring_bytes(self) -> usize {
+        if self.deadline.is_some() { self.bytes } else { 0 }
+    }
+
     #[cold]
     fn of_compressed(entry: &Entry) -> Self {
         let summary = entry.summary().unwrap_or_default();
@@ -96,6 +101,7 @@ impl Shard {
     pub(super) fn note_size(&mut self, hash: u64, before: Noted, after: Noted) {
         self.biggest.note(hash, (before.kind, before.bytes), (after.kind, after.bytes));
         self.entry_bytes = self.entry_bytes - before.bytes + after.bytes;
+        self.expiring_bytes = self.expiring_bytes - before.expiring_bytes() + after.expiring_bytes();
         if before.plain_bytes | after.plain_bytes != 0 {
             self.note_compressed(before, after);
         }

@@ -21,6 +21,8 @@ pub struct Protected {
     pub expiring: usize,
     /// Bytes of the entries.
     pub bytes: usize,
+    /// Bytes of the entries with a deadline.
+    pub expiring_bytes: usize,
 }
 
 impl Protected {
@@ -28,12 +30,14 @@ impl Protected {
         self.keys += usize::from(bytes > 0);
         self.expiring += usize::from(has_deadline);
         self.bytes += bytes;
+        self.expiring_bytes += bytes * usize::from(has_deadline);
     }
 
     fn remove(&mut self, bytes: usize, has_deadline: bool) {
         self.keys -= usize::from(bytes > 0);
         self.expiring -= usize::from(has_deadline);
         self.bytes -= bytes;
+        self.expiring_bytes -= bytes * usize::from(has_deadline);
     }
 }
 
@@ -138,6 +142,7 @@ impl Shard {
             keys,
             expiring: self.expiring() - protected.expiring,
             bytes: self.entry_bytes - protected.bytes,
+            expiring_bytes: self.expiring_bytes - protected.expiring_bytes,
             table_bytes: (table_bytes as f64 * keys as f64 / self.len().max(1) as f64) as usize,
             ..Census::default()
         }

@@ -117,6 +117,7 @@ impl Shard {
             // The entry may have shrunk, because a moved value has no spare capacity.
             if after.bytes != before.bytes {
                 *entry_bytes = *entry_bytes - before.bytes + after.bytes;
+                self.expiring_bytes = self.expiring_bytes - before.expiring_bytes() + after.expiring_bytes();
                 let hash = hasher.hash(entry.key());
                 protection::note(&mut self.protection, (hash, entry), before, after);
                 biggest.note(hash, (before.kind, before.bytes), (after.kind, after.bytes));

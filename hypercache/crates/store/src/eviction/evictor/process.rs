@@ -7,7 +7,8 @@ use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::process;
 
-use super::{Evictor, Freed, Scope};
+use super::{Evictor, Freed};
+use crate::Store;
 use crate::admission::Arrival;
 use crate::compression::Relief;
 use crate::pressure::Level;
@@ -31,7 +32,7 @@ impl Evictor {
     /// Makes room for a small write in the process. Returns the limit if it refuses the write.
     pub(super) fn clear_process(
         &self,
-        arrival: Arrival,
+        (store, arrival): (&Store, Arrival),
         now: UnixMillis,
         freed: &mut Freed,
     ) -> Option<LimitReached> {
@@ -45,16 +46,17 @@ impl Evictor {
             registry.admit(Arrival::Write);
         }
         if pressure.refuses(|| registry.used_bytes()).is_some() {
-            self.shrink_process(0, Urgency::Full, now, freed);
+            self.shrink_process((Some(store), 0), Urgency::Full, now, freed);
         }
         registry.pressure_limit()
     }
 
-    /// Makes room for a reservation of `bytes` in the process, if it can. The caller holds no lock.
-    pub fn make_room(&self, bytes: u64, now: UnixMillis, freed: &mut Freed) {
+    /// Makes room for a reservation of `bytes` in the process, if it can. `writer` is the store that needs it, if that
+    /// is known. The caller holds no lock.
+    pub fn make_room(&self, (writer, bytes): (Option<&Store>, u64), now: UnixMillis, freed: &mut Freed) {
         if !self.fits_in_process(bytes) {
             let began = Instant::now();
-            self.shrink_process(bytes + CREDIT_BYTES, Urgency::Full, now, freed);
+            self.shrink_process((writer, bytes + CREDIT_BYTES), Urgency::Full, now, freed);
             freed.took += began.elapsed();
         }
     }
@@ -68,7 +70,7 @@ impl Evictor {
         };
         if !self.shares().is_empty() && self.registry.all().all(|store| is_mostly_unlocked(store.keyspace()))
         {
-            self.shrink_process(bytes + CREDIT_BYTES, Urgency::Early, now, freed);
+            self.shrink_process((None, bytes + CREDIT_BYTES), Urgency::Early, now, freed);
         }
     }
 
@@ -81,7 +83,13 @@ impl Evictor {
     }
 
     /// Reclaims pages, compresses values and evicts keys, in this order, until `peak` bytes are free.
-    fn shrink_process(&self, peak: u64, urgency: Urgency, now: UnixMillis, freed: &mut Freed) {
+    fn shrink_process(
+        &self,
+        (writer, peak): (Option<&Store>, u64),
+        urgency: Urgency,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) {
         let (registry, pressure) = (&*self.registry, &self.registry.pressure);
         if peak > 0 && pressure.is_restoring() {
             if urgency == Urgency::Full {
@@ -111,9 +119,8 @@ impl Evictor {
             }
             let (excess, before) = (resident().saturating_sub(goal), freed.bytes);
             // No key is evicted if even evicting all keys would not make room.
-            if self.shares().iter().map(|(_, bytes)| bytes).sum::<u64>() >= excess {
-                self.free((Scope::All, None), quota.max(excess), u32::MAX, now, freed);
-            }
+            let shares = self.shares_for(writer, excess);
+            self.free_from((&shares, None), quota.max(excess), u32::MAX, now, freed);
             if freed.bytes > before {
                 freed.garbage.clear();
                 quota = quota.saturating_mul(2);

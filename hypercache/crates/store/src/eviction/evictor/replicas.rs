@@ -42,8 +42,8 @@ impl Evictor {
         let (registry, capacity) = (&*self.registry, &self.registry.capacity);
         let (layout, mut sizes) = self.await_other_leaders(partitions, arrival)?;
         let mut credit = u64::MAX;
-        let reserved = if arrival == Arrival::Write { registry.pressure.reserved_bytes() } else { 0 };
-        if arrival == Arrival::Write && reserved == 0 {
+        let reserved = if arrival == Arrival::Write { registry.reserved_of_node(store) } else { 0 };
+        if arrival == Arrival::Write && registry.pressure.reserved_bytes() == 0 {
             registry.end_tolerance();
         }
         if layout.unreported_bytes(&sizes) > capacity.report_step() {
@@ -71,7 +71,7 @@ impl Evictor {
                     sizes = layout.sizes(registry);
                     load = layout.load(holder, &sizes);
                 }
-                if holder.refuses(&load, wanted) {
+                if !store.has_budget() && holder.refuses(&load, wanted) {
                     return Some(reached);
                 }
                 let is_tolerated = || {
@@ -83,7 +83,11 @@ impl Evictor {
                         self.free_for_write((&layout, holder, store), &load, (wanted, grace), now, freed);
                     sizes = layout.sizes(registry);
                     load = layout.load(holder, &sizes);
-                    if end == End::Nothing && holder.overflows(&load, wanted, is_evictable) {
+                    let mut is_refused = || match store.has_budget() {
+                        true => !self.fits_below_ceiling((&layout, holder, store), &load, wanted, now, freed),
+                        false => holder.overflows(&load, wanted, is_evictable),
+                    };
+                    if end == End::Nothing && is_refused() {
                         return Some(reached);
                     }
                 }
@@ -136,7 +140,23 @@ impl Evictor {
             return (false, 0);
         }
         let quota = if holder.refuses(load, wanted) { over } else { over.min(2 * wanted + QUOTA_BYTES_MIN) };
-        self.compress_for_write(Scope::All, (over, holder.capacity), quota)
+        self.compress_for_write(&|_| true, (over, holder.capacity), quota)
+    }
+
+    /// Whether a holder's process can take a write to a store with a budget, when no borrowed memory is left. If it
+    /// cannot, the store makes room with its own keys.
+    fn fits_below_ceiling(
+        &self,
+        (layout, holder, store): (&Layout, &Holder, &Store),
+        load: &Load,
+        wanted: u64,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> bool {
+        let excess = (load.bytes + wanted).saturating_sub(holder.ceiling).min(2 * wanted + QUOTA_BYTES_MIN);
+        let is_held =
+            |store: &Store, shard| layout.leads_on(holder, self.registry.section(store, shard).partition);
+        self.free((Scope::One(store), Some(&is_held)), excess, u32::MAX, now, freed) != End::Nothing
     }
 
     /// Evicts a write's quota: from this leader's cold keys, and then from any of its keys if the holder is overrun.
@@ -170,7 +190,7 @@ impl Evictor {
             let mut load = layout.load(holder, &sizes);
             while let total @ 1.. = holder.excess(&load, 0) {
                 let excess = if holder.awaits_compression { 0 } else { holder.own_excess(&load, 0) };
-                let end = match self.compress(Scope::All, total.min(COMPRESSION_STEP_BYTES)) {
+                let end = match self.compress(&|_| true, total.min(COMPRESSION_STEP_BYTES)) {
                     (Relief::Exhausted, 0)
                         if excess == 0 || self.registry.tolerates_loaded(excess, holder.capacity) =>
                     {

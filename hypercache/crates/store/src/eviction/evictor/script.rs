@@ -24,7 +24,7 @@ impl Evictor {
     /// Evicts keys and reclaims their pages until a script can reserve `bytes`, or until `allowance` bytes are evicted.
     pub fn make_room_in_script(
         &self,
-        (bytes, allowance): (u64, u64),
+        (writer, bytes, allowance): (Option<&Store>, u64, u64),
         (held, is_used): (&mut HeldShards<'_, '_>, IsUsed<'_>),
         now: UnixMillis,
         freed: &mut Freed,
@@ -33,7 +33,7 @@ impl Evictor {
         held.0.iter_mut().for_each(|shard| shard.publish());
         BUDGET.reclaim();
         while let Some(missing @ 1..) = bytes.checked_sub(BUDGET.free_bytes(Purpose::Script) as u64) {
-            let (shares, before) = (self.shares(), freed.bytes);
+            let (shares, before) = (self.shares_for(writer, missing), freed.bytes);
             let total: u64 = shares.iter().map(|(_, bytes)| bytes).sum();
             if missing > total.min(allowance.saturating_sub(before)) {
                 break;
@@ -43,7 +43,7 @@ impl Evictor {
             for (store, _) in shares {
                 for at in (0..store.keyspace().shards()).filter(|at| self.may_evict_from((store, None), *at))
                 {
-                    let quota = (store.keyspace().unprotected_of(at).total_bytes() as f64 * share) as u64;
+                    let quota = (store.evictable_in(at).1 as f64 * share) as u64;
                     held.with((store.keyspace(), at), Duration::ZERO, |shard| {
                         self.evict_unused((store, at), shard, (quota, is_used), now, freed);
                     });

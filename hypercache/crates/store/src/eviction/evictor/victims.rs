@@ -48,21 +48,29 @@ impl Evictor {
         now: UnixMillis,
         freed: &mut Freed,
     ) -> End {
-        let (mut sum, mut busy) = (0, 0);
         // The sizes change little during these steps, and summing them would cost more than a step.
         let shares = match scope {
-            Scope::One(_) => Shares::new(),
+            Scope::One(store) => Shares::from_iter([(store, 0)]),
             Scope::All => self.shares(),
         };
+        self.free_from((&shares, among), target, steps, now, freed)
+    }
+
+    /// As `free`, from these stores.
+    pub(super) fn free_from(
+        &self,
+        (shares, among): (&Shares<'_>, Among<'_>),
+        target: u64,
+        steps: u32,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> End {
+        let (mut sum, mut busy) = (0, 0);
         for _ in 0..steps {
             if sum >= target {
                 return End::Enough;
             }
-            let step = match scope {
-                Scope::One(store) => self.evict_one(store, among, now, freed),
-                Scope::All => self.evict_anywhere(&shares, among, now, freed),
-            };
-            match step {
+            match self.evict_anywhere(shares, among, now, freed) {
                 Step::Freed(bytes) => sum += bytes,
                 Step::Nothing => return End::Nothing,
                 Step::Busy if busy >= 3 => return End::Later,
@@ -72,9 +80,26 @@ impl Evictor {
         if sum >= target { End::Enough } else { End::Later }
     }
 
+    /// The stores that give up keys for the node's limits.
     pub(super) fn shares(&self) -> Shares<'_> {
-        let may_evict = self.registry.all().filter(|store| store.may_evict());
-        may_evict.map(|store| (store, store.unprotected_bytes())).collect()
+        self.shares_where(|store| self.registry.yields(store))
+    }
+
+    /// The stores that give up keys if the process lacks `bytes` for a request. Its own store does so if the others have
+    /// too few, since the request would otherwise be refused. The result is empty if even that is not enough.
+    pub(super) fn shares_for(&self, writer: Option<&Store>, bytes: u64) -> Shares<'_> {
+        let is_writer = |store: &Store| writer.is_some_and(|writer| writer.index() == store.index());
+        let with_own = || self.shares_where(|store| is_writer(store) || self.registry.yields(store));
+        let is_enough = |shares: &Shares<'_>| shares.iter().map(|(_, bytes)| bytes).sum::<u64>() >= bytes;
+        Some(self.shares())
+            .filter(is_enough)
+            .or_else(|| Some(with_own()).filter(is_enough))
+            .unwrap_or_default()
+    }
+
+    pub(super) fn shares_where(&self, is_wanted: impl Fn(&Store) -> bool) -> Shares<'_> {
+        let may_evict = self.registry.all().filter(|store| is_wanted(store) && store.may_evict());
+        may_evict.map(|store| (store, store.evictable_bytes())).collect()
     }
 
     /// Evicts one entry from a store that is chosen at random, weighted by size.

@@ -42,6 +42,17 @@ impl Pressure {
 }
 
 impl Registry {
+    /// What a restore has reserved of the node's limit, for a write to `store`. A budget is set aside already, and is
+    /// never short of memory.
+    pub(crate) fn reserved_of_node(&self, store: &Store) -> u64 {
+        if store.has_budget() || self.pressure.reserved_bytes() == 0 {
+            return 0;
+        }
+        let stores = self.pressure.transfers.reservation.stores.load();
+        let shared = stores.iter().filter(|(index, _)| !self.get(**index).is_some_and(Store::has_budget));
+        shared.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes).max(1))
+    }
+
     /// The limit that a client's write of `wanted` bytes would exceed, together with what a restore has reserved.
     pub(crate) fn reserved_limit(&self, store: &Store, wanted: u64) -> Option<LimitReached> {
         let (pressure, wanted) = (&self.pressure, wanted.max(Self::ENTRY_BYTES_MIN));
@@ -60,7 +71,10 @@ impl Registry {
         };
         in_store
             .and_then(|reserved| check(LimitKind::Store, store.approximate_bytes(own), reserved, own))
-            .or_else(|| check(LimitKind::Node, self.approximate_bytes(node), all, node))
+            .or_else(|| {
+                let reserved = Some(self.reserved_of_node(store)).filter(|bytes| *bytes != 0)?;
+                check(LimitKind::Node, self.approximate_bytes(node), reserved, node)
+            })
             .or_else(of_process)
     }
 }

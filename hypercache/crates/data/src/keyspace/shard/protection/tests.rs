@@ -82,8 +82,8 @@ fn the_counts_equal_a_recount_after_every_change() {
                     let part = &mut parts[usize::from(is_protected(prefixes, seen.key()))];
                     part.add(seen.footprint(), seen.deadline().is_some());
                 });
-                let Census { keys, expiring, bytes, .. } = keyspace.unprotected_of(0);
-                let counted = [Protected { keys, expiring, bytes }, keyspace.protected()];
+                let Census { keys, expiring, bytes, expiring_bytes, .. } = keyspace.unprotected_of(0);
+                let counted = [Protected { keys, expiring, bytes, expiring_bytes }, keyspace.protected()];
                 assert_eq!(counted, parts, "seed {seed}, step {step}");
             }
         }
