@@ -26,6 +26,7 @@ mod founding;
 mod history;
 mod identity;
 mod invalidation_order;
+mod isolation;
 mod key_privacy;
 mod life_cycle;
 mod members;

@@ -38,6 +38,7 @@ mod http_transactions;
 mod import;
 mod inputs;
 mod invalidation_order;
+mod isolation;
 mod key_privacy;
 mod lifecycle;
 mod limits;

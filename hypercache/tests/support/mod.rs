@@ -26,6 +26,7 @@ pub mod faults;
 pub mod history;
 pub mod import;
 pub mod invalidation_order;
+pub mod isolation;
 pub mod key_privacy;
 pub mod memory;
 pub mod observe;

@@ -81,3 +81,12 @@ proptest! {
         prop_assert!(FILLS.iter().all(|fill| fill.beside(SERVING_BYTES).limit_for(loaded) <= limit));
     }
 }
+
+#[test]
+fn budgets_beyond_the_capacity_are_scaled_in_proportion() {
+    let scaled = |limits: [u64; 3]| limits.map(|limit| Budgets::new(1600, limits).limit_of(limit));
+    assert_eq!(scaled([0, 400, 1200]), [0, 400, 1200]);
+    assert_eq!(scaled([0, 1000, 2000]), [0, 500, 1000], "the store without a budget still has room");
+    assert_eq!(scaled([800, 800, 1600]), [400, 400, 800]);
+    assert_eq!(scaled([1, u64::MAX, u64::MAX]), [1, 799, 799], "0 would mean no limit");
+}
