@@ -56,7 +56,7 @@ fn a_team_restores_its_store_and_no_other() {
         assert_eq!(["0", "1", "pages"].map(|it| setting(node, it, "eviction")), ["none", "random", "lfu"]);
         assert_eq!(setting(node, "pages", "max-memory"), (9 << 20).to_string());
         let kept = ["CONFIG GET slowlog-max-len", "FCALL answer 1 a", "SELECT pages", "FT._LIST"];
-        assert_eq!(kept.map(|line| client.text(line)), ["slowlog-max-len\n8", "42", "OK", "docs"]);
+        assert_eq!(kept.map(|line| client.query(line)), ["slowlog-max-len\n8", "42", "OK", "docs"]);
     }
 }
 
@@ -93,7 +93,7 @@ fn fewer_rights_and_bad_input_change_nothing() {
             status
         );
     }
-    assert_eq!(client.text("KEYS *"), "later");
+    assert_eq!(client.query("KEYS *"), "later");
 }
 
 #[test]
