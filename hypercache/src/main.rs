@@ -96,14 +96,19 @@ fn main() -> ExitCode {
         Invocation::Export(args) if args.url.is_some() || args.archive.is_some() => {
             online(|| backup_restore::export(args))
         }
-        Invocation::Import(Import { file, allow_partial, node, .. }) => {
+        Invocation::Import(Import { file, allow_partial, node, into, database, .. }) => {
             transfer(&node.overrides, allow_partial, |config, telemetry| {
                 let display = cli::ProgressDisplay::default();
                 let progress = |phase, done, total| display.show(phase, done, total);
                 let checks_room = std::env::var_os(environment::FIRST_IMPORT_VARIABLE).is_some();
                 let options =
                     ImportOptions { allow_truncated: allow_partial, checks_room, progress: &progress };
-                import_export::import_with(config, telemetry, &file, options)
+                match &into {
+                    Some(store) => {
+                        import_export::import_into(config, telemetry, (&file, database), store, options)
+                    }
+                    None => import_export::import_with(config, telemetry, &file, options),
+                }
             })
         }
         Invocation::Export(Export { file, server, store, allow_partial, node, .. }) => {

@@ -60,7 +60,7 @@ impl BulkJobs {
         let store = registry.selected(session.selected()).ok_or(error::NO_STORE)?;
         let user = permission::check_start(authenticator, session, &request, store)?;
         if !request.dry_run {
-            if registry.following.is_active() {
+            if registry.following.covers(store.index()) {
                 return Err(error::READ_ONLY);
             }
             durability.admit_to(store)?;

@@ -128,7 +128,7 @@ pub fn drop_idle(node: &NodeState) {
             has_lease && view.map().leader(store.group(), 0).map(|leader| leader.id) == view.me()
         });
         // A replica does not see the searches at its primary.
-        let idle = search::take_idle(store, decides && !node.registry.following.is_active());
+        let idle = search::take_idle(store, decides && !node.registry.following.covers(store.index()));
         if !idle.is_empty() {
             // After a failure the index stays for another period.
             Definitions::of(node, store).remove(&idle, "timeout", &Editor::of_configuration()).ok();

@@ -6,15 +6,17 @@ use hypercache_command::args::integer;
 use hypercache_command::spec::{Flags, NodeCommand, Spec};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config::ServerAddress;
+use hypercache_redis_link::follower::Route;
 use hypercache_redis_link::primary::{NODE_CAPABILITY, Options, Registration, Request};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::session::ReplyMode;
+use hypercache_store::Registry;
 use hypercache_store::feed::Position;
 
 use crate::handler::{admin, admin_after_load, ok};
 use crate::{Context, Handler, Outcome, background, role, source_sentinel};
 
-const REPLICA_OF: &str = "Replaces all data by that of a Redis or Valkey primary and follows it, or stops following and accepts writes. With GUARD, the link survives restarts, and is held if the primary later loses its data. FORCE stops following although data may be missing.";
+const REPLICA_OF: &str = "Replaces all data by that of a Redis or Valkey primary and follows it, or stops following and accepts writes. With GUARD, the link survives restarts, and is held if the primary later loses its data. With INTO, a guarded link replaces only that store, by one database. FORCE stops following although data may be missing.";
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[
@@ -36,10 +38,10 @@ pub const COMMANDS: &[Spec] = &[
     entry("REPLICAOF", -3, &Handler::new(replica_of))
         .node_tag(NodeCommand::ReplicaOf)
         .with(Flags::STALE)
-        .doc("5.0.0", REPLICA_OF, "<host port [GUARD] | NO ONE [FORCE]>", "O(1)"),
+        .doc("5.0.0", REPLICA_OF, "<host port [GUARD | DB database INTO store] | NO ONE [FORCE]>", "O(1)"),
     entry("SLAVEOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
         "1.0.0",
-        "An alias of REPLICAOF, without GUARD and FORCE.",
+        "An alias of REPLICAOF, without its options.",
         "<host port | NO ONE>",
         "O(1)",
     ),
@@ -77,14 +79,15 @@ fn replica_of(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     let is_release = args[1].eq_ignore_ascii_case(b"NO") && args[2].eq_ignore_ascii_case(b"ONE");
     let has_option =
         args.len() == 4 && args[3].eq_ignore_ascii_case(if is_release { b"FORCE" } else { b"GUARD" });
-    if args.len() > 3 && !has_option {
+    let route = if is_release { None } else { route(args, &cx.node.registry)? };
+    if args.len() > 3 && !has_option && route.is_none() {
         return Err(ReplyError::arity("REPLICAOF"));
     }
-    if is_release && !cx.node.registry.following.is_active() && role::is_replica(cx.session, cx.node) {
+    if is_release && cx.node.registry.following.link() == 0 && role::is_replica(cx.session, cx.node) {
         return Err(MEMBER);
     }
     let primary = if is_release { None } else { Some(address(args)?) };
-    if cx.session.in_transaction && !has_option {
+    if cx.session.in_transaction && args.len() == 3 {
         source_sentinel::reconfigure(cx, primary)?;
         return ok(reply);
     }
@@ -96,13 +99,23 @@ fn replica_of(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         return background::run(cx, move |_, reply| follower.release(has_option).map(|()| reply.ok()));
     };
     background::run(cx, move |_, reply| {
-        reply.simple(if follower.follow(&primary, has_option)? {
+        reply.simple(if follower.follow(&primary, has_option, route.as_ref())? {
             "OK"
         } else {
             "OK Already connected to specified master"
         });
         Ok(())
     })
+}
+
+/// Parses `DB database INTO store`.
+fn route(args: Args<'_>, registry: &Registry) -> Result<Option<Route>, ReplyError> {
+    if args.len() != 7 || !args[3].eq_ignore_ascii_case(b"DB") || !args[5].eq_ignore_ascii_case(b"INTO") {
+        return Ok(None);
+    }
+    let database = usize::try_from(integer(&args[4])?).map_err(|_| error::DB_OUT_OF_RANGE)?;
+    let store = registry.find(&args[6]).ok_or(error::UNKNOWN_STORE)?;
+    Ok(Some(Route { database, store: store.name(), index: store.index() }))
 }
 
 fn address(args: Args<'_>) -> Result<ServerAddress, ReplyError> {

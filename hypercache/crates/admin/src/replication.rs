@@ -72,16 +72,16 @@ const NEGATIVE: ReplyError = ReplyError::err("value is out of range, must be pos
 const NO_AOF: ReplyError =
     ReplyError::err("WAITAOF cannot be used when numlocal is set but appendonly is disabled.");
 
-fn check_primary(node: &NodeState, command: &str) -> Result<(), ReplyError> {
+fn check_primary(node: &NodeState, store: usize, command: &str) -> Result<(), ReplyError> {
     let refusal = || ReplyError::text(format!("{command} cannot be used with replica instances."));
-    if node.registry.following.is_active() { Err(refusal()) } else { Ok(()) }
+    if node.registry.following.covers(store) { Err(refusal()) } else { Ok(()) }
 }
 
 /// `WAIT`: counts the replicas that have all writes to the store so far. A client that asks for more replicas than
 /// exist waits until its timeout.
 fn wait(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (call, session, node) = (cx.call, &mut *cx.session, cx.node);
-    check_primary(node, "WAIT")?;
+    check_primary(node, session.store, "WAIT")?;
     let mut cursor = Cursor::at(args, 1);
     let (replicas, timeout) = (cursor.integer()?, milliseconds(&mut cursor)?);
     let group = node.registry.selected(session.selected()).map_or(PlacementGroup::sharded(1), Store::group);
@@ -134,7 +134,7 @@ fn wait_aof(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         return Err(NEGATIVE);
     }
     let timeout = milliseconds(&mut cursor)?;
-    check_primary(node, "WAITAOF")?;
+    check_primary(node, session.store, "WAITAOF")?;
     let logs = node.registry.all().any(|store| store.persistence_mode().logs());
     let Some(log) = node.durability.log().filter(|_| logs) else {
         if local > 0 {

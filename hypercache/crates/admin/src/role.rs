@@ -89,9 +89,14 @@ fn members(node: &NodeState) -> Vec<ShownReplica> {
     shown.collect()
 }
 
+/// The link to a Redis primary, if the client's store follows it. To the clients of other stores, the node is a primary.
+pub(super) fn followed(session: &Session, node: &NodeState) -> Option<Report> {
+    node.redis_replication.follower.report().filter(|_| node.registry.following.covers(session.store))
+}
+
 /// Whether `HELLO` reports a replica.
 pub(super) fn is_replica(session: &Session, node: &NodeState) -> bool {
-    node.registry.following.is_active()
+    node.registry.following.covers(session.store)
         || reported::role(session, node).is_some_and(|role| role.link.is_some())
 }
 
@@ -112,7 +117,7 @@ pub(super) fn connected(node: &NodeState, store: usize, listed: usize) -> usize 
 
 /// Writes the reply to `ROLE`.
 pub(super) fn write(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
-    if let Some(Report { primary, status, .. }) = node.redis_replication.follower.report() {
+    if let Some(Report { primary, status, .. }) = followed(session, node) {
         return write_replica((&primary.host, primary.port), status.phase, status.offset, reply);
     }
     let Role { link, replicas, offset } = Role::shown_to(session, node);

@@ -11,7 +11,7 @@ use hypercache_redis_link::follower::{Order, Phase, Report, Status};
 use hypercache_session::session::sentinel::{Expectation, SentinelState};
 use hypercache_session::{CloseReason, Session};
 
-use crate::{Context, NodeState};
+use crate::{Context, NodeState, role};
 
 /// How long a failover is expected after the link has failed. Sentinel's default `down-after-milliseconds` is 30
 /// seconds.
@@ -65,7 +65,7 @@ pub fn note_refusal(session: &Session, node: &NodeState) {
 /// The link status to report to this client. For a Sentinel, a node that lacks some of the data reports priority 0. A
 /// node with priority 0 always reports a working link to its most recently assigned primary.
 pub(super) fn report(session: &Session, node: &NodeState) -> Option<Report> {
-    let report = node.redis_replication.follower.report();
+    let report = role::followed(session, node);
     if !session.client.is_sentinel() {
         return report;
     }

@@ -21,8 +21,11 @@ use std::time::Duration;
 
 use clap::Args;
 use hypercache_backup::download::{Origin as _, download};
-use hypercache_persistence_files::backup::{ArchiveFile, Catalog, Dataset, OutputFile, RdbFile, StoreInfo};
+use hypercache_persistence_files::backup::{
+    ArchiveFile, Catalog, Confined, Dataset, Destination, OutputFile, RdbFile, StoreInfo,
+};
 use hypercache_persistence_files::redis_files::Progress;
+use hypercache_redis_link::parity::shell_line;
 pub use location::Archive;
 pub use merge::Merge;
 
@@ -106,23 +109,37 @@ pub fn restore(Restore { archive, options, verify_only, node }: Restore) -> Resu
 
 /// Imports a Redis data file into a running node.
 pub fn import(args: Import, replay: Replay) -> Result<String, String> {
-    let Import { file: path, url, replace, merge, dry_run, allow_partial, access, .. } = args;
+    let Import { file: path, url, replace, merge, dry_run, allow_partial, access, into, database, .. } = args;
     let options = Options { replace, merge, dry_run, allow_partial };
     let display = ProgressDisplay::default();
     let progress = |phase, done, total| display.show(phase, done, total);
-    let (mut file, mut client) = (RdbFile::new(&path, &progress), Client::new(&Node { url, access }, None)?);
+    let (mut file, mut client) =
+        (RdbFile::new(&path, &progress), Client::new(&Node { url, access }, into.as_deref())?);
     let target = client.inventory()?;
-    let survey = Survey::of(&mut file, Some(&target));
+    let destination = |name: String| {
+        let store = find_store(&target.catalog.stores, &name).map(|it| (it.index, it.name.clone()))?;
+        target.catalog.functions.libraries().map(|libraries| Destination { database, store, libraries })
+    };
+    let into = into.map(destination).transpose()?;
+    let survey = Survey::of(&mut Confined(&mut file, into.as_ref()), Some(&target));
     display.clear();
     match survey {
         Err(_) if file.has_commands() => {
             let mut replayed = replay(&path, &progress)?;
             display.clear();
-            let survey = Survey::of(&mut *replayed, Some(&target))?;
-            load(&mut client, &mut *replayed, survey, &options)
+            let mut replayed = Confined(&mut *replayed, into.as_ref());
+            let survey = Survey::of(&mut replayed, Some(&target))?;
+            load(&mut client, &mut replayed, survey, &options)
         }
-        survey => load(&mut client, &mut file, survey?, &options),
+        survey => load(&mut client, &mut Confined(&mut file, into.as_ref()), survey?, &options),
     }
+}
+
+/// The target's store that `--into` names.
+pub(super) fn find_store<'a>(stores: &'a [StoreInfo], name: &str) -> Result<&'a StoreInfo, String> {
+    StoreInfo::find(stores, name).map_err(|_| {
+        format!("the target has no store {name}; create it with {}", shell_line(["STORE", "CREATE", name]))
+    })
 }
 
 /// Writes the keys of an archive, or else of a running node and its cluster, to an RDB file.

@@ -11,6 +11,7 @@ mod libraries;
 mod peer;
 mod preflight;
 mod read;
+mod route;
 mod sentinel;
 mod settings;
 mod source;
@@ -27,7 +28,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueEnum};
 use hypercache_base::backoff::Backoff;
 use hypercache_config::ServerAddress;
-use hypercache_redis_link::follower::is_loss;
+use hypercache_redis_link::follower::{Route, is_loss};
 use hypercache_redis_link::parity::{Area, Comparison, Group};
 use hypercache_redis_link::resp_client::Server;
 
@@ -56,6 +57,7 @@ pub(super) const HELP: &str = "Examples:
   hypercache migrate --from redis://redis:6379                 follow the source, and compare all keys
   hypercache migrate --from redis://redis:6379 --cut-over      after its writers have stopped: accept writes
   hypercache migrate --from redis://redis:6379 --carry-over users,persistence
+  hypercache migrate --from redis://redis:6379/0 --into orders move one database into one store
   hypercache migrate --from rediss://app@redis:6380 --from-password-file password.txt --to redis://node-1:8080
   hypercache migrate --from redis+sentinel://sentinel-1,sentinel-2,sentinel-3/mymaster
 
@@ -76,6 +78,9 @@ pub struct MigrateArgs {
     /// The RESP port of the target, or of any node of the target cluster
     #[arg(long, value_name = "URL", default_value = "redis://127.0.0.1:8080")]
     to: String,
+    /// Move only the database that --from names, as in redis://HOST/0, into this store. Other stores keep serving
+    #[arg(long, value_name = "STORE", conflicts_with = "carry_over")]
+    into: Option<String>,
     /// File that contains the source's password
     #[arg(long, value_name = "FILE")]
     from_password_file: Option<PathBuf>,
@@ -94,7 +99,7 @@ pub struct MigrateArgs {
     /// How to move the data
     #[arg(long, value_enum, default_value = "auto")]
     method: Method,
-    /// Delete the keys and function libraries that the target already has
+    /// Delete the keys and function libraries that the target already has; with --into, only the keys of that store
     #[arg(long)]
     replace: bool,
     /// Stop following and accept writes, if the source receives none
@@ -134,6 +139,8 @@ enum Method {
 struct Progress {
     stage: SharedStage,
     deadline: Instant,
+    /// The database that --from names, or that --into has chosen.
+    database: Option<u64>,
     /// This run has made the target a replica.
     has_attached: bool,
     /// The link has begun a full sync, so the target's data may have changed.
@@ -152,23 +159,26 @@ struct Migration<'a> {
     progress: &'a mut Progress,
     source: Source,
     target: Peer,
+    /// None if all databases move.
+    route: Option<Route>,
 }
 
 /// Runs the command.
 pub fn migrate(args: &MigrateArgs) -> ExitCode {
-    let stage = SharedStage::default();
+    let stage = SharedStage::new(args.into.as_deref());
     stage.report_on_signal();
     let done = run(args, stage.clone()).map(|conclusion| println!("{conclusion}"));
     process::exit_code(done.map_err(|error| format!("hypercache: {error}. {}", stage.consequence())))
 }
 
 fn run(args: &MigrateArgs, stage: SharedStage) -> Result<String> {
-    let (from, to) = url::parse_both(args)?;
+    let (from, database, to) = url::parse_both(args)?;
     let began = Instant::now();
     let deadline = began + args.timeout.min(Duration::from_secs(1 << 32));
     let mut progress = Progress {
         stage,
         deadline,
+        database,
         has_attached: false,
         has_synced: false,
         last_source: None,
@@ -214,7 +224,7 @@ impl<'a> Migration<'a> {
         (from, to): (&Location, &Server),
     ) -> Result<Self> {
         let timeouts = Timeouts { request: REQUEST_TIMEOUT, busy: args.wait.min(BUSY_TIMEOUT) };
-        let target = match Peer::connect("the target", to, timeouts) {
+        let mut target = match Peer::connect("the target", to, timeouts) {
             // An earlier run or attempt may have given the target the source's users.
             Err(Error::Permanent(reason))
                 if args.carries(Group::Users)
@@ -227,6 +237,8 @@ impl<'a> Migration<'a> {
             connected => connected,
         }?;
         let mut source = Source::connect(from, timeouts)?;
+        let confine = |store| route::confine((&mut source, &mut progress.database), (&mut target, store));
+        let route = args.into.as_deref().map(confine).transpose()?;
         let (processes, keys) = (source.processes(), source.count_keys()?);
         if let Some((earlier, earlier_keys)) = &progress.last_source
             && *earlier != processes
@@ -237,7 +249,7 @@ impl<'a> Migration<'a> {
             ));
         }
         progress.last_source = Some((processes, keys));
-        Ok(Self { args, progress, source, target })
+        Ok(Self { args, progress, source, target, route })
     }
 
     /// Returns the verdict.

@@ -23,6 +23,7 @@ use hypercache_session::monitors::Origin;
 use hypercache_session::pending_commit::PendingCommit;
 use hypercache_session::timing::Stopwatch;
 use hypercache_session::transaction::Transaction;
+use hypercache_store::Store;
 use hypercache_store::streams::ForwardReason;
 
 use crate::dispatcher::scripting::Job;
@@ -220,12 +221,18 @@ impl Dispatch {
         call: &Call<'_>,
         session: &Session,
     ) -> Result<(), ReplyError> {
-        let mut anywhere = false;
+        let (registry, mut selected) = (&self.engine.registry, None);
         for queued in &transaction.queued {
-            anywhere |= matches!(queued.command.spec.run, Run::Session(SessionCommand::Select));
             let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
-            if anywhere && queued.command.spec.flags.has(Flags::WRITE) {
-                self.node.durability.admit_to_any(&self.engine.registry)?;
+            if matches!(queued.command.spec.run, Run::Session(SessionCommand::Select)) {
+                selected =
+                    registry.find(&inner.args[1]).map(Store::index).or(selected).or(Some(session.store));
+            }
+            if selected.is_some() && session.link == 0 {
+                read_only::admit_other(registry, &inner, session, selected)?;
+            }
+            if selected.is_some() && queued.command.spec.flags.has(Flags::WRITE) {
+                self.node.durability.admit_to_any(registry)?;
             }
             self.admit(&inner, session)?;
         }

@@ -119,7 +119,7 @@ fn runs_only_alone(call: &Call<'_>, admin: &dyn Admin) -> bool {
     let flags = call.command.spec.flags;
     match call.command.spec.run {
         Run::Script(command) if command.changes_libraries() => admin.shares_libraries(),
-        // With `GUARD`. A Sentinel sends the plain form in a transaction.
+        // With options. A Sentinel sends the plain form in a transaction.
         Run::Node(NodeCommand::ReplicaOf) => call.args.len() > 3,
         // A write without a data handler, such as `MIGRATE`, takes its own locks.
         Run::Node(_) => flags.has_any(Flags::NO_MULTI.and(Flags::WRITE)),

@@ -126,9 +126,12 @@ impl Waiters {
         });
     }
 
-    /// Ends the wait of every command that would change data, because the node has become a replica.
-    pub fn refuse_writers(&self) {
-        self.refuse(&NO_LONGER_LED, |waiter| waiter.parked.command.spec.flags.has(Flags::WRITE));
+    /// Ends the wait of every command that would change a store that follows a Redis primary.
+    pub fn refuse_writers(&self, registry: &Registry) {
+        self.refuse(&NO_LONGER_LED, |waiter| {
+            waiter.parked.command.spec.flags.has(Flags::WRITE)
+                && registry.following.covers(waiter.store.index)
+        });
     }
 
     fn refuse(&self, error: &ReplyError, concerns: impl Fn(&Waiter) -> bool) {

@@ -82,7 +82,7 @@ impl Engine {
             registry.streams().zip(registry.selected(session.selected())).ok_or(ForwardReason::NoLease)?;
         // A read extends a session, and only the link to a Redis primary knows what has expired there.
         if store.keyspace().by_session()
-            || registry.following.is_active()
+            || registry.following.covers(store.index())
             || call.command.spec.uses_undeclared_keys(call.args)
         {
             return Err(ForwardReason::Command);

@@ -544,7 +544,7 @@ impl<'a> Context<'a> {
         let (now, store) = (self.stamp.now, self.locks[at].store());
         match lookup {
             Lookup::Live(_) => return true,
-            _ if self.leaves_expiry_to_primary() => return matches!(lookup, Lookup::FieldsExpired),
+            _ if self.leaves_expiry_to_primary(store) => return matches!(lookup, Lookup::FieldsExpired),
             Lookup::Absent => {
                 // The key may be about to join an expired session.
                 self.expire_session(key, at);

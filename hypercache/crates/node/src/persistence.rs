@@ -134,12 +134,13 @@ impl SnapshotThread {
 /// Replaces the files that still have flushed keys. A full sync begins with a flush, and is saved when it is complete.
 fn save_flushed(state: &NodeState) {
     let registry = &state.registry;
-    if registry.following.is_loading() || registry.captures.is_closed() {
+    if registry.captures.is_closed() {
         return;
     }
-    let flushed = registry.flushed.swap(0, AcqRel);
+    let loading: u64 = registry.indexes().filter(|it| registry.following.loads(*it)).map(|it| 1 << it).sum();
+    let flushed = registry.flushed.fetch_and(loading, AcqRel) & !loading;
     let Some(storage) = state.durability.storage().filter(|_| flushed != 0) else { return };
-    state.rdb_file.get().into_iter().for_each(|file| file.save_flush(state));
+    state.rdb_file.get().into_iter().filter(|_| loading == 0).for_each(|file| file.save_flush(state));
     // A flush that still holds its locks is not counted as a change yet. The snapshot waits for them.
     let (unsaved, statuses) = (storage.unsaved_stores(), storage.snapshot_statuses());
     let has_saved_keys = |index: &usize| {

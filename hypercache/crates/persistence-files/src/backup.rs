@@ -4,6 +4,7 @@
 //! layout.
 
 pub mod catalog;
+mod destination;
 pub mod frame;
 pub mod inventory;
 mod key;
@@ -15,6 +16,7 @@ mod tests;
 mod write;
 
 pub use catalog::{Catalog, StoreInfo};
+pub use destination::{Confined, Destination};
 pub use key::Key;
 pub use output::{Output, OutputFile};
 pub use read::{ArchiveFile, GZIP_MAGIC, ZSTD_MAGIC, verify_checksums};

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 
 pub use guard::is_loss;
-use hypercache_cluster::NodeId;
+use hypercache_cluster::{NodeId, features};
 use hypercache_cluster_routing::local::LocalClients;
 use hypercache_command::ReplyError;
 use hypercache_config::{Config, ReplicaOf, ServerAddress};
@@ -34,6 +34,7 @@ use hypercache_telemetry::events::redis_replication::LinkReleased;
 use hypercache_tls::client::Credentials;
 use parking_lot::{Condvar, Mutex};
 pub use sentinel::Order;
+pub use state::Route;
 pub use status::{Phase, Status, StatusQuery};
 pub use supervisor::Supervisor;
 
@@ -122,9 +123,14 @@ impl Follower {
         self.changed.notify_all();
     }
 
-    /// The primary, if there is one.
+    /// The primary, if all stores follow one.
     pub fn primary(&self) -> Option<ServerAddress> {
-        self.state.lock().primary()
+        self.state.lock().primary().filter(|_| self.node.registry.following.covers_all())
+    }
+
+    /// The route, if only one store follows a primary.
+    pub fn route(&self) -> Option<Route> {
+        self.state.lock().route().cloned()
     }
 
     /// Returns none if there is no primary.
@@ -160,20 +166,31 @@ impl Follower {
         }
     }
 
-    /// Follows a primary, whose data replaces all local data. Returns false if that primary is already followed. With
-    /// `guard`, only the first sync may empty the stores. May block.
+    /// Follows a primary, whose data replaces that of the route's store, or of all stores. Returns false if that primary
+    /// is already followed. With `guard`, only the first sync may empty the stores. May block.
     ///
     /// # Errors
-    /// The change cannot be committed.
-    pub fn follow(&self, primary: &ServerAddress, guard: bool) -> Result<bool, ReplyError> {
+    /// Another link is in the way, or the change cannot be committed.
+    pub fn follow(
+        &self,
+        primary: &ServerAddress,
+        guard: bool,
+        route: Option<&Route>,
+    ) -> Result<bool, ReplyError> {
         self.check_ready()?;
+        let level = self.node.cluster.as_ref().map(|cluster| cluster.metadata().feature_level);
+        if route.is_some() && level.is_some_and(|level| level < features::SAFE_DEFAULTS) {
+            // An older node would ignore the route, and replace all stores.
+            return Err(ReplyError::err("INTO needs every node to be upgraded"));
+        }
         self.commands.fetch_add(1, Relaxed);
-        let mut is_new = true;
+        let mut result = Ok(true);
         self.update(|state| {
-            is_new = !state.is_linked_to(primary);
-            Some(state.after_command(primary, guard)).filter(|new| new != state)
+            let new = state.after_routed_command(primary, guard, route).map_err(ReplyError::text);
+            result = new.clone().map(|_| !state.is_linked_to(primary));
+            new.ok().filter(|new| new != state)
         })?;
-        Ok(is_new)
+        result
     }
 
     fn check_ready(&self) -> Result<(), ReplyError> {
@@ -213,7 +230,7 @@ impl Follower {
     pub fn rewrite(&self) -> Result<(), ReplyError> {
         let is_standalone = self.node.cluster.is_none();
         let keep = |state: &State| {
-            let primary = state.primary().map(|it| it.to_string());
+            let primary = state.primary().filter(|_| state.route().is_none()).map(|it| it.to_string());
             let rewritten = (primary != state.configured).then(|| primary.unwrap_or_default());
             Some(State { rewritten, ..state.clone() }).filter(|new| new != state)
         };

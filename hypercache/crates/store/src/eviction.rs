@@ -125,7 +125,7 @@ impl Store {
 
     /// Whether the store's settings allow eviction.
     pub fn evicts(&self) -> bool {
-        self.eviction() != config::Eviction::None && !self.is_shadow()
+        self.eviction() != config::Eviction::None && !self.is_shadow() && !self.follows_alone.load(Relaxed)
     }
 
     /// Whether the store's policy can evict keys that have no TTL.

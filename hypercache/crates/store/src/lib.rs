@@ -86,6 +86,8 @@ pub struct Store {
     /// The only id that commands may run on in this slot; see `Registry::restrict`.
     serves: AtomicU64,
     is_shadow: AtomicBool,
+    /// Whether it alone follows a Redis primary. It then counts as a store without eviction, which borrows no budget.
+    pub follows_alone: AtomicBool,
     /// When a restore of this store alone was last announced.
     announced: clock::Moment,
     /// Its `fixed_bytes` when the shared memory last had room.

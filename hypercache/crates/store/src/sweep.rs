@@ -103,9 +103,12 @@ impl Sweeper {
     pub fn sweep(&mut self, now: UnixMillis) -> Sweep {
         let unblocker = Arc::clone(&self.unblocker);
         self.unserved.retain(|(store, shard)| !unblocker.serve_blocked(*store, *shard));
-        let due = |store: &&Store| store.census().expiring + store.census().expiring_in_part > 0;
         let registry = Arc::clone(&self.registry);
-        if registry.following.is_active() || !registry.all().any(|store| due(&store)) {
+        let due = |store: &&Store| {
+            store.census().expiring + store.census().expiring_in_part > 0
+                && !registry.following.covers(store.index())
+        };
+        if !registry.all().any(|store| due(&store)) {
             return Sweep::default();
         }
         let running = operation::EXPIRY_CYCLE.start();
@@ -147,7 +150,7 @@ impl Sweeper {
     fn sweep_shard(&mut self, store: &Store, shard: usize, now: UnixMillis) -> Swept {
         let (mut notices, mut garbage) = (Notices::default(), Vec::new());
         let mut data = store.keyspace().lock(shard);
-        if !self.registry.leads(store, shard) || self.registry.following.is_active() {
+        if !self.registry.leads(store, shard) || self.registry.following.covers(store.index()) {
             // Only the leader expires keys: a write that extends the TTL may be in flight.
             return Swept::default();
         }

@@ -160,7 +160,7 @@ pub(super) fn own_refusal(node: &HttpState) -> Option<&'static str> {
         () if registry.named().any(|store| registry.limit_reached(store).is_some()) => {
             Some("a store on this node is at its memory limit")
         }
-        () if registry.following.is_active() => Some("this node is a read-only replica of a Redis primary"),
+        () if registry.following.covers_all() => Some("this node is a read-only replica of a Redis primary"),
         () => None,
     }
 }

@@ -438,7 +438,7 @@ impl<'a> Run<'a> {
         if store.swaps() != *swaps {
             return Err(refused("SWAPDB replaced the keys of the store"));
         }
-        if !job.request.dry_run && jobs.node.registry.following.is_active() {
+        if !job.request.dry_run && jobs.node.registry.following.covers(store.index()) {
             return Err(refused("the node became a read-only replica"));
         }
         let account = &jobs.node.authenticator.users.of(Some(user)).account;

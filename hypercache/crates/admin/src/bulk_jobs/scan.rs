@@ -88,7 +88,7 @@ impl Scan {
     /// Fails unless this node serves the range.
     fn epoch(&self, jobs: &BulkJobs, store: &Store) -> Result<Epoch, String> {
         let node = &jobs.node;
-        if node.durability.loading.is_active() || node.registry.following.is_loading() {
+        if node.durability.loading.is_active() || node.registry.following.loads(store.index()) {
             return Err("the data is being loaded".to_owned());
         }
         let mut generation = 0;

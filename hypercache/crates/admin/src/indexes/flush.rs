@@ -23,7 +23,7 @@ use crate::{NodeState, background};
 /// with a flush.
 fn flushed_by(call: &Call<'_>, session: &Session, node: &NodeState) -> Vec<u64> {
     let mut ids = Vec::new();
-    if session.link == 0 && !node.registry.following.is_active() {
+    if session.link == 0 {
         let is_all = matches!(call.command.spec.stores, Some(StoreAccess::All));
         for store in node.registry.all().filter(|store| is_all || store.selected() == session.selected()) {
             definitions::read(node.cluster.as_deref(), store, |all| ids.extend(all.iter().map(|it| it.id)));

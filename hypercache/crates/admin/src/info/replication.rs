@@ -24,6 +24,12 @@ pub fn replication(facts: &Facts<'_>, page: &mut Page) {
     } else if let Some(link) = &to_member {
         member_link(link, offset, page);
     }
+    let is_visible = |index| node.visible_stores(facts.session).iter().any(|store| store.index() == index);
+    if let Some(route) = node.redis_replication.follower.route().filter(|route| is_visible(route.index)) {
+        page.line("master_link_store", &route.store);
+        page.line("master_link_database", route.database);
+        report.iter().for_each(|it| page.line("master_link_written_offset", it.status.written_offset));
+    }
     page.line("connected_slaves", role::connected(node, facts.session.store, replicas.len()));
     for (number, ShownReplica { host, port, state, offset, lag_seconds }) in replicas.iter().enumerate() {
         page.line(

@@ -16,7 +16,7 @@ pub(super) fn role(session: &Session, node: &NodeState) -> Option<Role> {
     let is_enabled = node.registry.settings.get(const { Slot::of("cluster.report_roles") }) != 0;
     // On the cluster port every node is a master. A real Sentinel would try to reconfigure the replicas.
     let is_exempt = session.port != Port::Ordinary || session.client.is_sentinel();
-    if !is_enabled || is_exempt || node.registry.following.is_active() {
+    if !is_enabled || is_exempt || node.registry.following.covers(session.store) {
         return None;
     }
     let (topology, store) = (Topology::of_cluster(node)?, node.registry.get(session.store)?);

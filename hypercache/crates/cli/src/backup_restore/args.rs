@@ -42,6 +42,7 @@ If a merge is interrupted, run the same command again.";
 pub(crate) const IMPORT_HELP: &str = "Examples:
   hypercache import dump.rdb --url http://node-1:9080
   hypercache import dump.rdb --url http://node-1:9080 --merge
+  hypercache import dump.rdb --url http://node-1:9080 --into orders
   hypercache import dump.rdb --persistence aof+snapshot
   hypercache import /var/lib/redis/appendonlydir --persistence aof_only --data-dir ./data/node-1
 
@@ -50,7 +51,7 @@ directory. Each database keeps its number.
 
 With --url, the target is a running cluster or standalone node that has no keys, unless you add
 --merge or --replace. Otherwise it is an empty data directory that is not in use; afterwards, start
-a node with the same options.";
+a node with the same options. With --into, only that store must be empty.";
 
 pub(crate) const EXPORT_HELP: &str = "Examples:
   hypercache export dump.rdb --url http://node-1:9080
@@ -99,7 +100,14 @@ pub struct Import {
     /// Import into a running cluster or node, through the node at this HTTP URL
     #[arg(long, value_name = "URL", conflicts_with = "NodeFlags")]
     pub url: Option<String>,
-    /// With --url: delete all keys of the target first, and replace function libraries of the same name
+    /// Import one database into this store, and leave the other stores as they are
+    #[arg(long, value_name = "STORE")]
+    pub into: Option<String>,
+    /// With --into: the database, if the file has several
+    #[arg(long, value_name = "NUMBER", requires = "into")]
+    pub database: Option<usize>,
+    /// With --url: delete all keys of the target first, and replace function libraries of the same name. With --into,
+    /// delete only the keys of that store
     #[arg(long, requires = "url", conflicts_with = "NodeFlags")]
     pub replace: bool,
     #[command(flatten)]

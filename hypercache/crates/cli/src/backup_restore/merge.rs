@@ -7,6 +7,7 @@ mod upload;
 use clap::Args;
 use hypercache_backup::retry::Retrying as _;
 use hypercache_persistence_files::backup::Dataset;
+use hypercache_persistence_files::backup::catalog::library_name;
 use hypercache_persistence_files::backup::inventory::Inventory;
 
 use crate::backup_restore::client::{Client, Failure};
@@ -143,17 +144,6 @@ impl Merge {
             libraries,
             format!("{added} added, {kept} kept, {overwritten} overwritten, {not_selected} not selected"),
         ))
-    }
-}
-
-/// The name in a library's first line, such as `#!lua name=example`.
-fn library_name(code: &[u8]) -> &[u8] {
-    let is_name = |word: &&[u8]| word.get(..5).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"name="));
-    let line = code.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let name = line.split(u8::is_ascii_whitespace).find(is_name).map_or(line, |word| &word[5..]);
-    match name {
-        [b'"', inner @ .., b'"'] | [b'\'', inner @ .., b'\''] => inner,
-        _ => name,
     }
 }
 

@@ -15,6 +15,7 @@ use hypercache_data::rdb::payload;
 use hypercache_data::value::hash::SharingEstimate;
 use hypercache_data::value::limits::Limits;
 use hypercache_persistence_files::backup::{Key, StoreInfo};
+use hypercache_redis_link::follower::Route;
 use hypercache_resp::OwnedArgs;
 
 use crate::ProgressDisplay;
@@ -138,18 +139,22 @@ impl Census {
         Ok(())
     }
 
-    /// The estimate, in the form in which a restore describes its file.
-    pub(super) fn take_survey(&mut self) -> Survey {
+    /// The estimate, in the form in which a restore describes its file. A route's database appears as its store.
+    pub(super) fn take_survey(&mut self, route: Option<&Route>) -> Survey {
         let mut survey = Survey::default();
         for ((database, ..), group) in std::mem::take(&mut self.groups) {
             let Group { usage, measured: (theirs, ours), mut candidates, .. } = group;
+            let index = route.map_or(database as usize, |route| route.index);
             let ratio = MARGIN * if theirs == 0 { 1.0 } else { ours as f64 / theirs as f64 };
-            survey.usage.entry(database as usize).or_default().add_scaled(&usage, ratio);
-            *survey.table_bytes.entry(database as usize).or_default() += usage.keys * TABLE_BYTES;
+            survey.usage.entry(index).or_default().add_scaled(&usage, ratio);
+            *survey.table_bytes.entry(index).or_default() += usage.keys * TABLE_BYTES;
             candidates.extrapolate(&usage, (theirs as f64 / MARGIN) as u64);
-            survey.candidates.entry(database as usize).or_default().push(candidates);
+            survey.candidates.entry(index).or_default().push(candidates);
         }
         survey.contents.stores = survey.usage.keys().copied().map(StoreInfo::of_database).collect();
+        if let Some((route, store)) = route.zip(survey.contents.stores.first_mut()) {
+            store.name.clone_from(&route.store);
+        }
         survey
     }
 }

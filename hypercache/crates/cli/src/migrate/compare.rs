@@ -41,7 +41,7 @@ impl Migration<'_> {
     /// memory before it needs it.
     pub(super) fn compare(&mut self, phase: &'static str, found: Found<'_>) -> Result<u64> {
         for index in target::key_counts(&mut self.target)?.into_keys() {
-            self.find_extra_keys(phase, index as u64, found)?;
+            self.find_extra_keys(phase, self.source.nodes[0].pinned.unwrap_or(index as u64), found)?;
         }
         let (display, total, mut keys) = (ProgressDisplay::counting_keys(), self.source.count_keys()?, 0);
         let precision = self.precision();

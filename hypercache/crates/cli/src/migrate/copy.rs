@@ -36,7 +36,9 @@ impl Migration<'_> {
                 write(target, database, differences)
             })?;
             std::thread::sleep(QUIET_TIME);
-            let is_idle = self.source.is_idle_since(&before)?;
+            // If other databases receive writes, only a pass without differences shows that this one does not.
+            let is_unchanged = self.source.has_other_databases && pass > 1 && copied == 0;
+            let is_idle = is_unchanged || self.source.is_idle_since(&before)?;
             self.source.check_current()?;
             if is_idle && copied == 0 {
                 self.review_settings()?;
@@ -79,11 +81,17 @@ impl Migration<'_> {
         let Libraries::Known(libraries) = &expected else {
             return refuse("the source has function libraries, but refuses FUNCTION DUMP");
         };
-        let differ = Libraries::of(&mut self.target)? != expected;
+        let present = Libraries::of(&mut self.target)?;
+        let (functions, policy, differ) = if self.route.is_some() {
+            let missing = expected.missing_from(&present)?;
+            (Functions::of_libraries(&missing), "APPEND", !missing.is_empty())
+        } else {
+            (Functions::of_libraries(libraries), "FLUSH", present != expected)
+        };
         self.progress.stage.set(Stage::Copying);
         if differ {
-            let payload = Functions::of_libraries(libraries).payload().or_else(refuse)?;
-            self.target.call([&b"FUNCTION"[..], b"RESTORE", &payload, b"FLUSH"])?;
+            let payload = functions.payload().or_else(refuse)?;
+            self.target.call([&b"FUNCTION"[..], b"RESTORE", &payload, policy.as_bytes()])?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use hypercache_redis_link::follower::is_loss;
+use hypercache_redis_link::follower::{Route, is_loss};
 use hypercache_redis_link::resp_client::Info;
 use hypercache_resp::OwnedArgs;
 use hypercache_resp::frame::Frame;
@@ -10,7 +10,7 @@ use hypercache_resp::frame::Frame;
 use crate::ProgressDisplay;
 use crate::migrate::error::{Error, Result, refuse};
 use crate::migrate::peer::is_temporary;
-use crate::migrate::source::{followed_address, statistic};
+use crate::migrate::source::followed_address;
 use crate::migrate::stage::Stage;
 use crate::migrate::verify::{Verified, list_keys};
 use crate::migrate::{Migration, POLL_BACKOFF, QUIET_TIME, peer};
@@ -38,6 +38,10 @@ impl Migration<'_> {
             }
             self.check_no_loss()?;
         }
+        if self.route.is_some() && !is_following {
+            // An abandoned migration into another store has left the credentials of its own source.
+            self.target.call(["CONFIG", "UNSET", "masteruser", "masterauth", "tls-replication"])?;
+        }
         let mut command = OwnedArgs::new(["CONFIG", "SET"]);
         for (name, value) in self.link_settings() {
             command.push(name.as_bytes());
@@ -61,8 +65,7 @@ impl Migration<'_> {
     /// Refuses a source that has restarted empty. `REPLICAOF` would accept it if the link has not noticed the restart
     /// yet.
     fn check_no_loss(&mut self) -> Result<()> {
-        let count = |(_, line)| statistic(line, "keys");
-        let own: u64 = self.target.info("keyspace")?.fields().filter_map(count).sum();
+        let own: u64 = self.target.keyspace()?.iter().map(|(_, keys)| keys).sum();
         let offered = self.source.count_keys()?;
         if is_loss(own, offered, false) && !self.args.replace {
             return refuse(format!(
@@ -77,7 +80,18 @@ impl Migration<'_> {
     fn point_at_source(&mut self) -> Result<()> {
         let address = self.primary_address();
         let port = address.port.to_string();
-        let guarded = OwnedArgs::new(["REPLICAOF", &address.host, &port, "GUARD"]);
+        let guarded = match &self.route {
+            Some(Route { database, store, .. }) => OwnedArgs::new([
+                "REPLICAOF",
+                &address.host,
+                &port,
+                "DB",
+                &database.to_string(),
+                "INTO",
+                store,
+            ]),
+            None => OwnedArgs::new(["REPLICAOF", &address.host, &port, "GUARD"]),
+        };
         if let [Frame::Error(text)] = &self.target.try_pipeline(&[guarded])?[..] {
             return refuse(format!("the target refuses REPLICAOF: {}", String::from_utf8_lossy(text)));
         }
@@ -104,7 +118,8 @@ impl Migration<'_> {
 
     /// Waits for the sync, compares, and cuts over if asked to. Returns the verdict.
     pub(super) fn follow(&mut self) -> Result<String> {
-        self.catch_up()?;
+        let written = |link: &Info| link.number("master_link_written_offset");
+        let (last_write, is_shared) = (written(&self.catch_up()?), self.source.has_other_databases);
         let (before, began) = (self.source.activity()?, Instant::now());
         let Verified { keys, uncompared } = self.verify()?;
         if self.args.cut_over {
@@ -114,7 +129,7 @@ impl Migration<'_> {
         self.review_settings()?;
         let link = self.catch_up()?;
         link.text("master_link_warnings").into_iter().for_each(|text| eprintln!("warning: {text}"));
-        let is_idle = self.source.is_idle_since(&before)?;
+        let is_idle = self.source.is_idle_since(&before)? || is_shared && written(&link) == last_write;
         self.source.check_current()?;
         list_keys("not compared", &uncompared);
         if !self.args.cut_over {
@@ -140,7 +155,7 @@ impl Migration<'_> {
         self.target.call(["REPLICAOF", "NO", "ONE"])?;
         self.unset_link_settings()?;
         // An error from this check is ignored, because a source that has just failed accepts no more writes.
-        if matches!(self.source.is_idle_since(&before), Ok(false)) {
+        if !is_shared && matches!(self.source.is_idle_since(&before), Ok(false)) {
             return refuse("the source has received a write during the cut-over, which the target may lack");
         }
         if let Some(service) = self.sentinel_service() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_persistence_files::backup::catalog::{Functions, missing_libraries};
 
 use crate::migrate::error::{Error, Result};
 use crate::migrate::peer;
@@ -35,6 +35,12 @@ impl Libraries {
             Self::Known(libraries) => libraries.len() as u64,
             Self::Hidden(count) => *count,
         }
+    }
+
+    /// The libraries that a shared target lacks, as far as both sides show them.
+    pub(super) fn missing_from(&self, target: &Self) -> Result<Vec<Vec<u8>>> {
+        let (Self::Known(wanted), Self::Known(present)) = (self, target) else { return Ok(Vec::new()) };
+        missing_libraries(wanted, &Vec::from_iter(present.iter().cloned())).map_err(Error::Permanent)
     }
 
     /// Hidden libraries are compared by their number.

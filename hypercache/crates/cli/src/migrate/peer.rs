@@ -12,6 +12,7 @@ use hypercache_tls::with_advice;
 
 use crate::migrate::RETRY_BACKOFF;
 use crate::migrate::error::{Error, Result, unexpected};
+use crate::migrate::source::statistic;
 
 /// The keys that one `SCAN` asks for.
 const PAGE_KEYS: &[u8] = b"256";
@@ -36,6 +37,8 @@ pub(super) struct Peer {
     /// Whether reads leave the access times and counters alone.
     pub has_no_touch: bool,
     pub timeouts: Timeouts,
+    /// The only database that this connection uses, whichever is asked for.
+    pub pinned: Option<u64>,
     /// The peer's role and address, for messages.
     name: String,
     connection: Connection,
@@ -74,7 +77,16 @@ impl Peer {
         let initial = connection.info("").map_err(failed)?;
         connection.send(["CLIENT", "NO-TOUCH", "ON"]);
         let has_no_touch = !matches!(connection.reply().map_err(failed)?, Frame::Error(_));
-        Ok(Self { server: server.clone(), initial, has_no_touch, timeouts, name, connection, database: 0 })
+        Ok(Self {
+            server: server.clone(),
+            initial,
+            has_no_touch,
+            timeouts,
+            pinned: None,
+            name,
+            connection,
+            database: 0,
+        })
     }
 
     /// Returns one reply per command, including permanent error replies.
@@ -113,7 +125,7 @@ impl Peer {
             return Err(Error::Unavailable(format!("{} has restarted", self.name)));
         }
         self.connection = new.connection;
-        if self.database != 0 {
+        if self.database != 0 || self.pinned.is_some() {
             let selected = self.connection.call(["SELECT", &self.database.to_string()]);
             selected.map_err(|error| failure(&self.name, &error))?;
         }
@@ -159,11 +171,27 @@ impl Peer {
     }
 
     pub(super) fn select(&mut self, database: u64) -> Result<()> {
-        if database != self.database {
+        if database != self.database && self.pinned.is_none() {
             self.call(["SELECT", &database.to_string()])?;
             self.database = database;
         }
         Ok(())
+    }
+
+    pub(super) fn pin(&mut self, database: u64) -> Result<()> {
+        // A user may start in a store other than 0.
+        self.call(["SELECT", &database.to_string()])?;
+        (self.database, self.pinned) = (database, Some(database));
+        Ok(())
+    }
+
+    /// The number of keys in each database that has some, or only in the pinned one.
+    pub(super) fn keyspace(&mut self) -> Result<Vec<(u64, u64)>> {
+        let info = self.info("keyspace")?;
+        let counts = info.fields().filter_map(|(name, line)| {
+            Some((name.strip_prefix("db")?.parse::<u64>().ok()?, statistic(line, "keys")?))
+        });
+        Ok(counts.filter(|(database, _)| self.pinned.is_none_or(|pinned| pinned == *database)).collect())
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hypercache_base::memory_policy::fit::Loading;
 use hypercache_config::Eviction;
 use hypercache_data::rdb::module::is_importable;
+use hypercache_redis_link::follower::Route;
 use hypercache_redis_link::resp_client::Info;
 use indicatif::HumanBytes;
 
@@ -35,7 +36,9 @@ impl Migration<'_> {
             return refuse("the source and the target are the same server, or the source follows the target");
         }
         self.describe_source()?;
-        println!("target: HyperCache {version}");
+        let route =
+            self.route.as_ref().map(|it| format!(", store {} for database {}", it.store, it.database));
+        println!("target: HyperCache {version}{}", route.unwrap_or_default());
         let link = self.target.info("replication")?;
         let is_following = self.check_roles(&link)?;
         let loss = self.check_settings()?;
@@ -43,7 +46,7 @@ impl Migration<'_> {
             return loss.map_or(Ok(true), refuse);
         }
         let mut census = self.take_census()?;
-        let (mut problems, survey) = (report_types(&census), census.take_survey());
+        let (mut problems, survey) = (report_types(&census), census.take_survey(self.route.as_ref()));
         let bytes = survey.usage.values().flat_map(|usage| usage.bytes).sum();
         println!("memory: the data needs about {} on the target, without replicas", HumanBytes(bytes));
         problems.extend(self.check_stores(&survey)?);
@@ -51,7 +54,13 @@ impl Migration<'_> {
         if !is_following && !self.args.replace {
             problems.extend(self.check_empty()?);
         }
-        if !self.may_follow() && matches!(Libraries::of(&mut self.source.nodes[0])?, Libraries::Hidden(_)) {
+        let libraries = Libraries::of(&mut self.source.nodes[0])?;
+        if self.route.is_some() && !is_following {
+            problems.extend(
+                libraries.missing_from(&Libraries::of(&mut self.target)?).err().map(|it| it.to_string()),
+            );
+        }
+        if !self.may_follow() && matches!(libraries, Libraries::Hidden(_)) {
             problems.push("the source has function libraries, but refuses FUNCTION DUMP".to_owned());
         }
         let mut warnings = impact::of_reading(&self.source.nodes[0], &census);
@@ -59,7 +68,10 @@ impl Migration<'_> {
             let before = self.source.activity()?;
             let window = if self.args.cut_over { QUIET_TIME } else { RATE_WINDOW };
             warnings.extend(impact::of_replica(&mut self.source, bytes, window)?);
-            if self.args.cut_over && !self.source.is_idle_since(&before)? {
+            if self.args.cut_over
+                && !self.source.has_other_databases
+                && !self.source.is_idle_since(&before)?
+            {
                 problems.push(
                     "the source still receives writes; stop its writers, or omit --cut-over".to_owned(),
                 );
@@ -76,6 +88,14 @@ impl Migration<'_> {
         if self.source.is_cluster() && self.args.method == Method::Psync {
             return refuse("a Redis Cluster has several primaries; use --method scan");
         }
+        let present = link.text("master_link_store").zip(link.number("master_link_database"));
+        let wanted = self.route.as_ref().map(|route| (route.store.as_str(), route.database as u64));
+        if let Some((store, database)) = present.filter(|_| present != wanted) {
+            return refuse(format!(
+                "the target's store {store} follows database {database} of a primary; cut it over first, or detach it \
+                 with REPLICAOF NO ONE FORCE"
+            ));
+        }
         let Some(followed) = followed_address(link) else { return Ok(false) };
         let (info, id) = (self.source.info(), link.text("master_replid"));
         let shares_history = id.is_some_and(|id| id.bytes().any(|digit| digit != b'0'))
@@ -84,7 +104,7 @@ impl Migration<'_> {
             Some(sentinels) => sentinels.resolve()?.replicas.contains(&followed),
             None => false,
         };
-        if followed != self.primary_address() && !shares_history && !is_member {
+        if present != wanted || followed != self.primary_address() && !shares_history && !is_member {
             return refuse(format!("the target follows {followed}; run REPLICAOF NO ONE on it first"));
         }
         if !self.may_follow() {
@@ -95,6 +115,10 @@ impl Migration<'_> {
 
     fn check_empty(&mut self) -> Result<Option<String>> {
         let keys: u64 = target::key_counts(&mut self.target)?.values().sum();
+        if let Some(Route { store, .. }) = &self.route {
+            return Ok((keys > 0)
+                .then(|| format!("the store {store} has {keys} keys; use --replace to delete them")));
+        }
         let libraries = Libraries::of(&mut self.target)?.count();
         Ok((keys > 0 || libraries > 0).then(|| {
             format!(

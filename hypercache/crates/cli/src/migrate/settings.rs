@@ -73,6 +73,9 @@ fn hidden_commands(server: &mut Peer, names: Vec<&'static str>) -> Result<Option
 /// The indexes of database 0, the only one in which Redis has them. None if the server does not say.
 fn indexes(server: &mut Peer) -> Result<Option<Vec<Vec<u8>>>> {
     server.select(0)?;
+    if server.pinned > Some(0) && server.initial.text("hypercache_version").is_none() {
+        return Ok(Some(Vec::new()));
+    }
     Ok(match server.try_pipeline(&[OwnedArgs::new(["FT._LIST"])])?.pop() {
         Some(Frame::Error(text)) => text.starts_with(b"ERR unknown command").then(Vec::new),
         reply => {
@@ -112,7 +115,9 @@ impl Migration<'_> {
         for node in &self.source.nodes[1..] {
             source.add_shard(node.initial.number("maxmemory").unwrap_or(0));
         }
-        Ok((source, read("the target", &mut self.target, self.args)?))
+        let mut target = read("the target", &mut self.target, self.args)?;
+        target.only = self.route.as_ref().map(|route| (route.store.clone(), route.index.to_string()));
+        Ok((source, target))
     }
 
     fn report_once(&mut self, text: String) {
@@ -253,7 +258,7 @@ impl Migration<'_> {
             comparison.unchecked.push("whether the source receives writes");
         }
         self.report(&comparison);
-        if target.restarts_empty() {
+        if target.restarts_empty() && self.route.is_none() {
             let has_fix = comparison.differences.iter().any(|it| it.area == Area::Durability);
             self.report_once([RESTARTS_EMPTY, if has_fix { "" } else { PERSIST }].concat());
         }

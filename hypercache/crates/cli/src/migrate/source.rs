@@ -31,6 +31,8 @@ pub(super) struct Source {
     pub sentinels: Option<Sentinels>,
     /// Whether the source supports `PEXPIRETIME`, which Redis 7.0 added.
     pub has_exact_ttls: bool,
+    /// Whether databases that do not move have keys. Their writes count as `Activity` too.
+    pub has_other_databases: bool,
     /// The slot ranges. Empty unless the source is a Redis Cluster.
     slots: Slots,
 }
@@ -78,8 +80,14 @@ impl Source {
         if first.initial.number("loading") == Some(1) {
             return Err(Error::Unavailable("the source is loading its data".to_owned()));
         }
-        let mut source =
-            Self { nodes: vec![first], upstream: None, sentinels, has_exact_ttls: false, slots: Vec::new() };
+        let mut source = Self {
+            nodes: vec![first],
+            upstream: None,
+            sentinels,
+            has_exact_ttls: false,
+            has_other_databases: false,
+            slots: Vec::new(),
+        };
         if source.nodes[0].initial.number("cluster_enabled") == Some(1) {
             source.connect_primaries()?;
         } else {
@@ -199,9 +207,7 @@ impl Source {
     fn keyspace(&mut self) -> Result<Vec<(u64, u64)>> {
         let mut counts = Vec::new();
         for node in &mut self.nodes {
-            counts.extend(node.info("keyspace")?.fields().filter_map(|(name, line)| {
-                Some((name.strip_prefix("db")?.parse::<u64>().ok()?, statistic(line, "keys")?))
-            }));
+            counts.extend(node.keyspace()?);
         }
         Ok(counts)
     }

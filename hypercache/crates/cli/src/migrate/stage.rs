@@ -21,33 +21,41 @@ pub(super) enum Stage {
 struct State {
     stage: Stage,
     has_changed_settings: bool,
+    /// The argument of `--into`.
+    store: Option<String>,
 }
 
 impl State {
-    fn consequence(&self) -> &'static str {
+    fn consequence(&self) -> String {
+        let subject = self.store.as_ref().map_or("The target".to_owned(), |name| format!("The store {name}"));
         match self.stage {
             Stage::Unchanged if self.has_changed_settings => {
-                "Only the settings that were carried over have changed"
+                "Only the settings that were carried over have changed".to_owned()
             }
-            Stage::Unchanged => "Nothing was changed",
+            Stage::Unchanged => "Nothing was changed".to_owned(),
             Stage::Following => {
-                "The target keeps following the source and is read-only; to detach it, send it REPLICAOF NO ONE FORCE"
+                subject
+                    + " keeps following the source and is read-only; to detach it, send it REPLICAOF NO ONE FORCE"
             }
-            Stage::Detached => "The target is not a replica, and its data may be incomplete",
+            Stage::Detached => subject + " is not a replica, and its data may be incomplete",
             Stage::Copying => {
-                "The target may have only part of the data; to continue, run again with --replace"
+                subject + " may have only part of the data; to continue, run again with --replace"
             }
             Stage::CuttingOver => {
-                "The cut-over has begun; ROLE on the target shows whether it accepts writes"
+                "The cut-over has begun; ROLE on the target shows whether it accepts writes".to_owned()
             }
         }
     }
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct SharedStage(Arc<Mutex<State>>);
 
 impl SharedStage {
+    pub(super) fn new(store: Option<&str>) -> Self {
+        Self(Arc::new(Mutex::new(State { store: store.map(str::to_owned), ..State::default() })))
+    }
+
     pub(super) fn get(&self) -> Stage {
         self.0.lock().stage
     }
@@ -60,7 +68,7 @@ impl SharedStage {
         self.0.lock().has_changed_settings = true;
     }
 
-    pub(super) fn consequence(&self) -> &'static str {
+    pub(super) fn consequence(&self) -> String {
         self.0.lock().consequence()
     }
 

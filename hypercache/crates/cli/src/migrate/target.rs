@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hypercache_config::STORES_MAX;
 use hypercache_persistence_files::backup::catalog::Functions;
-use hypercache_persistence_files::backup::inventory::{Capacity, Inventory, NodeReport};
+use hypercache_persistence_files::backup::inventory::{Capacity, Inventory, NodeReport, StoreReport};
 use hypercache_persistence_files::backup::{Catalog, StoreInfo};
 use hypercache_resp::frame::Frame;
 
@@ -13,7 +13,7 @@ use crate::migrate::peer;
 use crate::migrate::peer::Peer;
 
 /// The stores, with the settings that decide what fits.
-fn stores(target: &mut Peer) -> Result<Vec<StoreInfo>> {
+pub(super) fn stores(target: &mut Peer) -> Result<Vec<StoreInfo>> {
     let describe = |fields: BTreeMap<String, String>| {
         let mut settings = BTreeMap::from([
             ("max_memory".to_owned(), fields.get("max-memory")?.clone()),
@@ -39,8 +39,9 @@ fn stores(target: &mut Peer) -> Result<Vec<StoreInfo>> {
 
 /// The number of keys in each store that has some, by index.
 pub(super) fn key_counts(target: &mut Peer) -> Result<BTreeMap<usize, u64>> {
-    let mut counts = BTreeMap::new();
-    for store in stores(target)? {
+    let (mut counts, pinned) = (BTreeMap::new(), target.pinned);
+    for store in stores(target)?.iter().filter(|store| pinned.is_none_or(|index| index == store.index as u64))
+    {
         target.select(store.index as u64)?;
         if let Frame::Integer(keys @ 1..) = target.call(["DBSIZE"])? {
             counts.insert(store.index, keys.unsigned_abs());
@@ -49,10 +50,13 @@ pub(super) fn key_counts(target: &mut Peer) -> Result<BTreeMap<usize, u64>> {
     Ok(counts)
 }
 
-/// Describes the target as if it were empty, because a migration replaces its data.
+/// Describes the target without the data that the migration replaces.
 pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
     let Capacity { replicas, mut nodes } = capacity(target)?;
-    nodes.values_mut().for_each(|node| node.stores.clear());
+    let pinned = target.pinned;
+    for node in nodes.values_mut() {
+        node.stores.retain(|index, _| pinned.is_some_and(|pinned| pinned != *index as u64));
+    }
     let functions = Functions::of_libraries([]);
     Ok(Inventory {
         catalog: Catalog {
@@ -62,7 +66,7 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
             functions,
             fullest_node: None,
             settings: Default::default(),
-            is_partial: false,
+            is_partial: pinned.is_some(),
         },
         keys: BTreeMap::new(),
         replicas,
@@ -82,10 +86,17 @@ fn capacity(target: &mut Peer) -> Result<Capacity> {
         return serde_json::from_slice(&peer::bytes(json)?).map_err(|_| unexpected());
     }
     // A standalone node refuses `CLUSTER`.
+    let used = |store| {
+        let fields = peer::fields(store).ok()?;
+        let used_bytes = fields.get("memory-bytes")?.parse().ok()?;
+        Some((fields.get("index")?.parse().ok()?, StoreReport { used_bytes, ..StoreReport::default() }))
+    };
+    let stores = peer::items(target.call(["STORE", "LIST"])?)?.into_iter().filter_map(used).collect();
     let number = |name| target.initial.number(name).unwrap_or(0);
     let report = NodeReport {
         max_memory: number("maxmemory"),
         memory_limit: number("process_memory_limit"),
+        stores,
         ..NodeReport::default()
     };
     Ok(Capacity { replicas: BTreeMap::new(), nodes: [("the target".to_owned(), report)].into() })

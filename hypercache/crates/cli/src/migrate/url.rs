@@ -13,7 +13,7 @@ use crate::migrate::sentinel::Sentinels;
 
 const DEFAULT_PORT: u16 = 6379;
 const DEFAULT_SENTINEL_PORT: u16 = 26379;
-const EXPECTED: &str = "expected redis://[USER[:PASSWORD]@]HOST[:PORT] or \
+const EXPECTED: &str = "expected redis://[USER[:PASSWORD]@]HOST[:PORT][/DB] or \
     redis+sentinel://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...]/SERVICE, with rediss for TLS";
 
 pub(super) enum Location {
@@ -31,12 +31,15 @@ impl Location {
     }
 }
 
-/// The source and the target.
-pub(super) fn parse_both(args: &MigrateArgs) -> Result<(Location, Server), Error> {
+/// The source, the database that its URL names, and the target.
+pub(super) fn parse_both(args: &MigrateArgs) -> Result<(Location, Option<u64>, Server), Error> {
     let about = |flag: &'static str| move |reason| Error::Permanent(format!("{flag}: {reason}"));
-    let mut from =
+    let (mut from, database) =
         parse(&args.from, args.from_password_file.as_deref(), &args.tls).map_err(about("--from"))?;
-    let to = parse(&args.to, args.to_password_file.as_deref(), &args.tls).map_err(about("--to"))?;
+    let (to, store) = parse(&args.to, args.to_password_file.as_deref(), &args.tls).map_err(about("--to"))?;
+    if store > Some(0) || database > Some(0) && args.into.is_none() {
+        return refuse("all databases are migrated, unless --from names one and --into names its store");
+    }
     let Location::Server(to) = to else {
         return refuse("--to: expected the address of a node, not of Sentinels");
     };
@@ -59,10 +62,10 @@ pub(super) fn parse_both(args: &MigrateArgs) -> Result<(Location, Server), Error
             }
         }
     }
-    Ok((from, to))
+    Ok((from, database, to))
 }
 
-fn parse(url: &str, password_file: Option<&Path>, tls: &TlsFlags) -> Result<Location, String> {
+fn parse(url: &str, password_file: Option<&Path>, tls: &TlsFlags) -> Result<(Location, Option<u64>), String> {
     let (scheme, rest) = url.split_once("://").unwrap_or(("redis", url));
     let sentinel_scheme = scheme.strip_suffix("+sentinel").or(scheme.strip_suffix("-sentinel"));
     let tls = match sentinel_scheme.unwrap_or(scheme) {
@@ -85,11 +88,9 @@ fn parse(url: &str, password_file: Option<&Path>, tls: &TlsFlags) -> Result<Loca
         None if sentinel_scheme.is_some() => path.split_once('/').unwrap_or((path, "")),
         None => ("", path),
     };
-    if !matches!(database, "" | "0") {
-        return Err("all databases are migrated, so the URL must not name one".to_owned());
-    }
+    let database = (!database.is_empty()).then(|| database.parse()).transpose().map_err(|_| EXPECTED)?;
     if sentinel_scheme.is_none() {
-        return parse_address(hosts, DEFAULT_PORT).map(server).map(Location::Server);
+        return Ok((Location::Server(server(parse_address(hosts, DEFAULT_PORT)?)), database));
     }
     if service.is_empty() || service.contains('?') {
         return Err(EXPECTED.to_owned());
@@ -97,7 +98,7 @@ fn parse(url: &str, password_file: Option<&Path>, tls: &TlsFlags) -> Result<Loca
     let addresses = hosts.split(',').map(|host| parse_address(host, DEFAULT_SENTINEL_PORT));
     let servers = addresses.map(|address| address.map(server)).collect::<Result<Vec<_>, _>>()?;
     let service = percent_decode_str(service).decode_utf8_lossy().into_owned();
-    Ok(Location::Sentinels(Sentinels { primary: servers[0].clone(), servers, service }))
+    Ok((Location::Sentinels(Sentinels { primary: servers[0].clone(), servers, service }), database))
 }
 
 fn parse_address(text: &str, default_port: u16) -> Result<ServerAddress, String> {
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     fn parts(url: &str) -> Result<String, String> {
-        let (place, Server { user, password, .. }) = match parse(url, None, &TlsFlags::default())? {
+        let (place, Server { user, password, .. }) = match parse(url, None, &TlsFlags::default())?.0 {
             Location::Server(server) => (server.address.to_string(), server),
             Location::Sentinels(Sentinels { servers, service, primary }) => {
                 let addresses: Vec<_> = servers.iter().map(|server| server.address.to_string()).collect();
@@ -157,12 +158,12 @@ mod tests {
             "",
             "http://cache",
             "redis://cache:port",
-            "redis://cache/2",
+            "redis://cache/two",
             "redis://cache?db=1",
             "redis://a,b",
             "redis+sentinel://a",
             "redis+sentinel://a,/main",
-            "redis+sentinel://a/main/2",
+            "redis+sentinel://a/main/two",
         ] {
             assert!(parts(url).is_err(), "{url}");
         }

@@ -106,7 +106,9 @@ impl Migration<'_> {
         for _ in 0..RECHECKS {
             let expected = Libraries::of(&mut self.source.nodes[0])?;
             self.catch_up()?;
-            if expected.matches(&Libraries::of(&mut self.target)?) {
+            let present = Libraries::of(&mut self.target)?;
+            let is_contained = || expected.missing_from(&present).is_ok_and(|missing| missing.is_empty());
+            if expected.matches(&present) || self.route.is_some() && is_contained() {
                 return Ok(());
             }
             std::thread::sleep(backoff.next_delay());

@@ -59,7 +59,7 @@ impl Replication {
             || granting.suspended_until.is_some_and(|until| now < until)
             || !self.view().may_serve_at(now)
             || registry.has_frozen_store()
-            || registry.following.is_active()
+            || registry.following.covers_all()
             || registry.script_gate.overdue().is_some()
             || ask.layout != self.layout();
         if is_refused {

@@ -33,7 +33,7 @@ use hypercache_store::registry::LimitReached;
 use hypercache_telemetry::nanoseconds;
 use parking_lot::MutexGuard;
 
-use crate::Dispatch;
+use crate::{Dispatch, read_only};
 
 /// A command for the script thread.
 pub struct Job {
@@ -460,6 +460,10 @@ impl<'a> ScriptHost<'a, '_, '_> {
         // As in Redis, a disk failure does not stop a script halfway.
         if !running.has_written() {
             self.dispatch.admit(call, self.session).map_err(|error| error.to_string())?;
+        } else if self.dispatch.engine.registry.following.only().is_some() {
+            // The script may have written to another store.
+            let admitted = read_only::admit(&self.dispatch.engine.registry, call, self.session);
+            admitted.map_err(|error| error.to_string())?;
         }
         let needs_memory = spec.flags.has(Flags::DENYOOM) && !self.rules.allow_oom && !running.has_written();
         if needs_memory && self.refuses_write() {

@@ -20,7 +20,8 @@ pub(super) fn executed(call: &Call<'_>, session: &Session, changes: u32, registr
     if flags.has(Flags::FLUSHES) {
         let database = (!flags.has(Flags::EVERY_STORE)).then(|| session.store.to_string());
         // A flush counts one change per key.
-        let keys = if registry.is_some_and(|it| it.following.is_active()) { 0 } else { changes.into() };
+        let keys =
+            if registry.is_some_and(|it| it.following.covers(session.store)) { 0 } else { changes.into() };
         KeysFlushed { command: name, database: database.as_deref(), keys, user, client, client_name }.emit();
     } else {
         ServerChanged { command: &name.replace('|', " "), user, client, client_name }.emit();

@@ -22,8 +22,8 @@ impl<'a> Context<'a> {
 
     /// Whether expired keys must stay, because a command that extends their TTL may be on its way from the
     /// primary.
-    pub(super) fn leaves_expiry_to_primary(&self) -> bool {
-        self.registry.following.is_active() && !self.replays()
+    pub(super) fn leaves_expiry_to_primary(&self, store: usize) -> bool {
+        self.registry.following.covers(store) && !self.replays()
     }
 
     /// Starts propagating commands to Redis replicas. Returns `None` if none follows the store with this

@@ -127,7 +127,7 @@ impl<'a> Visit<'a> {
 }
 
 fn leads(store: &Store, registry: &Registry, shard: usize) -> bool {
-    registry.leads(store, shard) && !registry.following.is_active()
+    registry.leads(store, shard) && !registry.following.covers(store.index())
 }
 
 /// Looks for queues among the largest keys of each shard that this node has begun to lead. That finds those that get

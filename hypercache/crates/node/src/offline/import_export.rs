@@ -7,6 +7,7 @@ mod emptied;
 mod export;
 mod go_back;
 mod import;
+mod one_store;
 mod placeholders;
 mod replayed;
 mod replayer;
@@ -28,6 +29,7 @@ use hypercache_persistence::SnapshotError;
 use hypercache_persistence_files::redis_files;
 use hypercache_store::lifecycle::Refusal;
 pub use import::{ImportOptions, import_with};
+pub use one_store::import_into;
 pub use replayed::{limit_memory, replay_in_memory};
 pub use replayer::Replayer;
 pub use save::Saver;
@@ -53,6 +55,8 @@ pub enum TransferError {
     /// The cluster metadata or the function libraries cannot be read.
     #[error("{0}")]
     Unreadable(String),
+    #[error("{0}. Nothing was changed")]
+    Refused(String),
     #[error("{0}: the data directory contains no data")]
     Empty(PathBuf),
     #[error("the data directory has no persistent store {0}")]

@@ -196,3 +196,30 @@ impl Functions {
         Ok(libraries)
     }
 }
+
+/// The name in a library's first line, such as `#!lua name=example`.
+pub fn library_name(code: &[u8]) -> &[u8] {
+    let is_name = |word: &&[u8]| word.get(..5).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"name="));
+    let line = code.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let name = line.split(u8::is_ascii_whitespace).find(is_name).map_or(line, |word| &word[5..]);
+    match name {
+        [b'"', inner @ .., b'"'] | [b'\'', inner @ .., b'\''] => inner,
+        _ => name,
+    }
+}
+
+/// The libraries to add for one store. Fails instead of replacing one, because the other stores share them.
+pub fn missing_libraries<'a>(
+    wanted: impl IntoIterator<Item = &'a Vec<u8>>,
+    present: &[Vec<u8>],
+) -> Result<Vec<Vec<u8>>, String> {
+    let missing = Vec::from_iter(wanted.into_iter().filter(|code| !present.contains(code)).cloned());
+    let mut names = missing.iter().map(|code| library_name(code));
+    match names.find(|name| present.iter().any(|code| library_name(code) == *name)) {
+        Some(name) => Err(format!(
+            "the target has another function library named {}, which all stores share; rename or delete one of them",
+            name.escape_ascii()
+        )),
+        None => Ok(missing),
+    }
+}

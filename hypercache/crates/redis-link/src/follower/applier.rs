@@ -1,13 +1,14 @@
 //! Applies the primary's keys and commands through a local client.
 
 mod node;
+mod routed;
 
 use std::collections::BTreeSet;
 
 use hypercache_cluster_routing::local::{Failure, LocalClient};
 use hypercache_cluster_routing::merge;
 use hypercache_command::Command;
-use hypercache_command::families::database::store_arguments;
+use hypercache_command::error::NO_STORE;
 use hypercache_command::families::primary;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Run, ScriptCommand, SessionCommand};
 use hypercache_command::table::table;
@@ -53,6 +54,8 @@ pub(super) struct Applier<'a> {
     /// The commands since `MULTI`. They run at `EXEC`, so a dropped link leaves no transaction half applied.
     transaction: Option<Vec<OwnedArgs>>,
     wants_ack: bool,
+    /// Whether `Status::written_offset` must advance.
+    pub has_written: bool,
     scratch: Option<Scratch>,
     /// Reused for the commands of a full sync.
     buffer: OwnedArgs,
@@ -71,6 +74,7 @@ impl<'a> Applier<'a> {
             database: 0,
             transaction: None,
             wants_ack: false,
+            has_written: false,
             scratch: None,
             buffer: OwnedArgs::default(),
         }
@@ -94,10 +98,19 @@ impl<'a> Applier<'a> {
         Ok(self.client.flush()?)
     }
 
+    /// The index of the store that receives the commands.
+    fn store(&self) -> usize {
+        self.link.route.as_ref().map_or(self.database, |route| route.index)
+    }
+
     /// Checks that this node can hold a database of the primary.
     pub(super) fn check_database(&self, database: usize) -> Result<(), Problem> {
-        let is_named = self.stores.contains(&database);
-        let advice = match self.registry.get(database) {
+        let route = self.link.route.as_ref();
+        let is_named = route.is_some() || self.stores.contains(&database);
+        let advice = match self.registry.get(route.map_or(database, |route| route.index)) {
+            store if route.is_some_and(|route| store.is_none_or(|it| it.name() != route.store)) => {
+                "its store is gone; create it, and run hypercache migrate again"
+            }
             None if database >= self.registry.database_count() && !is_named => "raise cache.databases",
             Some(store) if !store.is_database() && !is_named => {
                 "a named store has that index; drop it, or create it with another INDEX"
@@ -111,28 +124,25 @@ impl<'a> Applier<'a> {
         Err(Problem::new(Remedy::Stop, format!("cannot hold database {database} of the primary; {advice}")))
     }
 
-    /// Checks the databases that `MOVE`, `COPY` and `SWAPDB` name.
-    fn check_named_databases(&self, command: &Command, args: Args<'_>) -> Result<(), Problem> {
-        let number = |at| usize::try_from(number::decimal(args.get(at)?)?).ok();
-        store_arguments(command, args).filter_map(number).try_for_each(|it| self.check_database(it))
-    }
-
     pub(super) fn select(&mut self, database: usize) -> Result<(), Problem> {
         self.check_database(database)?;
         self.database = database;
-        self.send(["SELECT", &database.to_string()])
+        self.send(["SELECT", &self.store().to_string()])
     }
 
     fn send<B: AsRef<[u8]>>(&mut self, parts: impl IntoIterator<Item = B>) -> Result<(), Problem> {
         Ok(self.client.send(OwnedArgs::new(parts).view())?)
     }
 
-    /// Removes all keys and function libraries.
+    /// Removes the keys of the route's store, or all keys and function libraries.
     pub(super) fn clear(&mut self) -> Result<(), Problem> {
         *self.link.source.lock() = Source::default();
         (self.dialect, self.stores) = Default::default();
-        self.send(["FLUSHALL", "SYNC"])?;
-        if self.link.follower.node.scripting.census().libraries > 0 {
+        if self.link.route.is_some() {
+            self.select(0)?;
+        }
+        self.send([if self.link.route.is_some() { "FLUSHDB" } else { "FLUSHALL" }, "SYNC"])?;
+        if self.link.route.is_none() && self.link.follower.node.scripting.census().libraries > 0 {
             self.send(["FUNCTION", "FLUSH"])?;
         }
         self.flush()?;
@@ -140,6 +150,9 @@ impl<'a> Applier<'a> {
     }
 
     pub(super) fn load_library(&mut self, code: &[u8]) -> Result<(), Problem> {
+        if self.link.route.is_some() && !self.claim_library(code)? {
+            return Ok(());
+        }
         self.send([b"FUNCTION", &b"LOAD"[..], b"REPLACE", code])
     }
 
@@ -258,10 +271,14 @@ impl<'a> Applier<'a> {
                 return Ok(());
             }
             Run::Script(script) if !script.changes_libraries() => return self.run_script(script, args),
-            Run::Node(NodeCommand::Publish | NodeCommand::SPublish) => return Ok(self.client.send(args)?),
             _ => {}
         }
-        self.check_named_databases(command, args)?;
+        let Some(replacement) = self.confine(command, args)? else { return Ok(()) };
+        let args = replacement.as_ref().map_or(args, OwnedArgs::view);
+        let command = if replacement.is_some() { table().resolve(args) } else { command };
+        if matches!(command.spec.run, Run::Node(NodeCommand::Publish | NodeCommand::SPublish)) {
+            return Ok(self.client.send(args)?);
+        }
         for action in translate(args, self.clock, self.dialect).map_err(|error| stop(&error.text))? {
             match action {
                 Action::Original
@@ -309,11 +326,16 @@ impl<'a> Applier<'a> {
         let ending = link.source.lock().scripts.run(script, args, |args| self.run_for_script(args))?;
         match ending {
             Ending::Returned => {}
+            Ending::Raised if !link.takes(database) => {}
             Ending::Raised => link.warn(Loss::ScriptError),
             Ending::Refused(error) => return Err(stop(args, "the script cannot start").with_detail(error)),
         }
         // Clients expect the scripts that they have loaded to be there after the cut-over.
-        if script.is_call() { self.select(database) } else { Ok(self.client.send(args)?) }
+        match script {
+            _ if script.is_call() => self.select(database),
+            ScriptCommand::ScriptFlush if link.route.is_some() => Ok(()),
+            _ => Ok(self.client.send(args)?),
+        }
     }
 
     fn run_for_script(&mut self, args: Args<'_>) -> Result<Answer, Problem> {
@@ -321,7 +343,12 @@ impl<'a> Applier<'a> {
         if matches!(command.spec.run, Run::Session(SessionCommand::Select)) {
             return self.run(args).map(|()| Ok(b"+OK\r\n".to_vec()));
         }
-        self.check_named_databases(command, args)?;
+        let Some(replacement) = self.confine(command, args)? else {
+            // The link does not have the keys of another database, and delivers no message.
+            return Ok(if self.link.takes(self.database) { Ok(b":0\r\n".to_vec()) } else { Err(NO_STORE) });
+        };
+        let args = replacement.as_ref().map_or(args, OwnedArgs::view);
+        self.has_written |= command.spec.flags.has(Flags::WRITE);
         let is_timed = command.spec.group == Group::Stream && command.spec.flags.has(Flags::WRITE);
         let translated = if is_timed {
             Some(self.in_real_time(command, args))
@@ -346,13 +373,14 @@ impl<'a> Applier<'a> {
     }
 
     fn write(&mut self, args: Args<'_>) -> Result<(), Problem> {
+        self.has_written |= !matches!((&args[0], args.len()), (b"DEL" | b"UNLINK", 2) | (b"HDEL", _));
         if self.registry.streams().is_none() {
             return Ok(self.client.send(args)?);
         }
         // The patterns of `SORT` name keys that may be on any node.
         if args[0].eq_ignore_ascii_case(b"SORT")
             && table().resolve(args).spec.uses_undeclared_keys(args)
-            && self.registry.get(self.database).is_none_or(|store| store.group().is_sharded())
+            && self.registry.get(self.store()).is_none_or(|store| store.group().is_sharded())
         {
             return Ok(self.write_by_copy(args).map(drop)?);
         }

@@ -47,12 +47,13 @@ pub fn is_loss(own: u64, offered: u64, is_same_history: bool) -> bool {
 }
 
 impl Follower {
-    /// The number of keys and function libraries, in all stores and on all nodes. Blocks.
+    /// The number of keys and function libraries that a full sync replaces, on all nodes. Blocks.
     pub(super) fn count_items(&self) -> Result<u64, ReplyError> {
         let registry = &self.node.registry;
         let count = |client: &mut LocalClient| {
-            let mut items = self.node.scripting.census().libraries as u64;
-            for store in registry.named() {
+            let only = registry.following.only();
+            let mut items = only.map_or(self.node.scripting.census().libraries as u64, |_| 0);
+            for store in registry.named().filter(|store| only.is_none_or(|index| index == store.index())) {
                 client.call(["SELECT", &store.index().to_string()])?;
                 if let Frame::Integer(keys) = client.call(["DBSIZE"])? {
                     items += keys.unsigned_abs();

@@ -23,7 +23,7 @@ use crate::follower::applier::{Applier, Source};
 use crate::follower::backoff::{Attempt, LinkBackoff};
 use crate::follower::guard::FollowRefusal;
 use crate::follower::problem::{Problem, Remedy};
-use crate::follower::state::State;
+use crate::follower::state::{Route, State};
 use crate::follower::wire::{Input, Start};
 use crate::follower::{Follower, Phase, Status, lag, snapshot, wire};
 use crate::primary::NODE_CAPABILITY;
@@ -50,6 +50,7 @@ pub(super) struct Link<'a> {
     pub primary: String,
     pub address: ServerAddress,
     epoch: u32,
+    pub route: Option<Route>,
     pub source: Arc<Mutex<Source>>,
 }
 
@@ -76,8 +77,8 @@ impl<'a> Link<'a> {
         *follower.status.lock() = Status { epoch, ..Status::default() };
         let source = Arc::<Mutex<Source>>::default();
         while let Some(address) = state.primary() {
-            let link =
-                Self { follower, primary: address.to_string(), address, epoch, source: Arc::clone(&source) };
+            let (primary, route) = (address.to_string(), state.route.clone());
+            let link = Self { follower, primary, address, epoch, route, source: Arc::clone(&source) };
             if !link.is_wanted_in(&state) {
                 break;
             }
@@ -112,6 +113,11 @@ impl<'a> Link<'a> {
             }
             self.pause(backoff.after(attempt));
         }
+    }
+
+    /// Whether the link takes this database of the primary.
+    pub(super) fn takes(&self, database: usize) -> bool {
+        self.route.as_ref().is_none_or(|route| route.database == database)
     }
 
     fn pause(&self, duration: Duration) {
@@ -280,6 +286,7 @@ impl<'a> Link<'a> {
             let position = match (start, position) {
                 (Start::Full { id, offset }, position) => {
                     let database = snapshot::full_sync(self, &id, &mut socket, &mut applier, position)?;
+                    self.follower.status.lock().written_offset = offset;
                     position.insert(Position { id, offset, database })
                 }
                 (Start::Continue { id }, Some(position)) => {
@@ -362,7 +369,12 @@ impl<'a> Link<'a> {
             received.increment(applied - position.offset);
             self.follower.node.telemetry.meters().redis_replication(applied - position.offset, 0);
             (position.offset, position.database) = (applied, applier.database);
-            self.follower.status.lock().offset = applied;
+            let mut status = self.follower.status.lock();
+            status.offset = applied;
+            if std::mem::take(&mut applier.has_written) {
+                status.written_offset = applied;
+            }
+            drop(status);
             let bytes = parser.take_consumed();
             socket.connection.consume(bytes);
             consumed += bytes as u64;

@@ -36,6 +36,9 @@ impl Follower {
     /// The order is refused, or it is not committed yet. An uncommitted order is retried until a later command replaces
     /// it.
     pub fn obey(self: &Arc<Self>, order: Order) -> Result<(), ReplyError> {
+        if self.route().is_some() {
+            return Err(ReplyError::err("one store follows a primary; send REPLICAOF outside a transaction"));
+        }
         let (follower, number) = (Arc::clone(self), self.commands.fetch_add(1, Relaxed) + 1);
         let (sender, receiver) = mpsc::channel();
         let work = move || {
@@ -89,9 +92,11 @@ impl Follower {
     }
 
     /// Whether Sentinels should treat this server as down. After a cut-over, Sentinels would otherwise try to make this
-    /// server a replica again. They could also promote it, because they do not read the priority of a primary.
+    /// server a replica again. They could also promote it, because they do not read the priority of a primary. A
+    /// link with a route is not theirs to change: they may monitor a source that was moved into another store.
     #[inline]
     pub fn has_left_sentinels(&self) -> bool {
         self.is_cut_over.load(Relaxed) && self.settings.lock().priority == 0
+            || self.node.registry.following.only().is_some()
     }
 }

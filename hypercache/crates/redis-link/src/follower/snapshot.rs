@@ -1,4 +1,4 @@
-//! The full sync: replaces all data by the primary's RDB file.
+//! The full sync: replaces the data of the stores that follow by the primary's RDB file.
 //!
 //! Empty stores are filled while the file arrives. Otherwise the file is first saved and checked, so that a failed transfer,
 //! an unsupported type or a primary that has lost its data leaves the old data in place.
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use hypercache_data::rdb::Loss;
 use hypercache_data::rdb::file::window::Window;
-use hypercache_data::rdb::file::{FileReader, Item, describe_key};
+use hypercache_data::rdb::file::{Entry, FileReader, Foreign, Item, describe_key};
 use hypercache_data::value::number;
 use hypercache_persistence_files::scratch;
 use hypercache_telemetry::events::redis_replication::LinkSynced;
@@ -94,7 +94,8 @@ fn transfer(
     }
     let (mut file, mut offered) = (BufWriter::new(scratch::create(&follower.data_dir)?), 0);
     read(link, Observed(transfer, |bytes: &[u8]| file.write_all(bytes)), |item| {
-        offered += u64::from(matches!(item, Item::Entry(_) | Item::Function(_)));
+        let is_library = matches!(item, Item::Function(_)) && link.route.is_none();
+        offered += u64::from(is_library || matches!(item, Item::Entry(_)));
         match item {
             Item::Entry(entry) => applier.check_database(entry.database as usize),
             Item::Aux { name, value } if name == NODE_CAPABILITY.as_bytes() => applier.expect_store(&value),
@@ -185,6 +186,8 @@ fn read(
     let mut indexes = BTreeSet::new();
     for item in &mut reader {
         match item? {
+            Item::Entry(Entry { database, .. }) | Item::Foreign(Foreign { database, .. })
+                if !link.takes(database as usize) => {}
             Item::Foreign(key) => {
                 let summary = format!("the primary has a key of the unsupported type {}", key.type_name);
                 return Err(

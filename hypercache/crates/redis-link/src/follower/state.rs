@@ -1,6 +1,7 @@
 //! Which primary is followed, and by which link. A cluster stores this state in its metadata, and a standalone node
 //! stores it in a file.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,6 +13,7 @@ use hypercache_command::ReplyError;
 use hypercache_config::ServerAddress;
 use hypercache_persistence_files::disk::{RealDisk, if_found};
 use hypercache_persistence_files::manifest;
+use hypercache_store::Store;
 use serde::{Deserialize, Serialize};
 
 use crate::follower::Follower;
@@ -21,6 +23,16 @@ const SETTING: &str = "replicaof";
 const FILE: &str = hypercache_persistence_files::layout::REPLICAOF;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The one database that a link takes from its primary, and the store that receives it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    pub database: usize,
+    /// The store's name.
+    pub store: String,
+    /// The store's index.
+    pub index: usize,
+}
+
 /// The state. It is stored as JSON, so a new field needs a default.
 #[expect(clippy::struct_excessive_bools, reason = "the stored format has one flag for each fact")]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -28,6 +40,10 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct State {
     /// The primary's host and port.
     pub primary: Option<(String, u16)>,
+    /// None if all stores follow. It has a meaning only with a `primary`; see `route()`.
+    pub route: Option<Route>,
+    /// The function libraries that a link with a route has added, by name. It may replace only these.
+    pub libraries: BTreeSet<Vec<u8>>,
     /// Increases with each new link or owner. Only a link with this number may write.
     pub epoch: u32,
     /// The node that has claimed the link.
@@ -72,6 +88,10 @@ pub(super) struct State {
 impl State {
     pub(super) fn primary(&self) -> Option<ServerAddress> {
         self.primary.clone().map(|(host, port)| ServerAddress { host, port })
+    }
+
+    pub(super) fn route(&self) -> Option<&Route> {
+        self.route.as_ref().filter(|_| self.primary.is_some())
     }
 
     pub(super) fn next_epoch(&self) -> u32 {
@@ -159,7 +179,11 @@ impl Follower {
 
     /// Reads the state, and writes each change from then on.
     fn open_file(&self, is_persistent: bool) -> io::Result<()> {
-        let state = State::read(&self.data_dir)?;
+        let mut state = State::read(&self.data_dir)?;
+        if let Some(route) = &mut state.route {
+            // A changed configuration can give the store another index.
+            route.index = self.node.registry.find_by_name(&route.store).map_or(route.index, Store::index);
+        }
         if is_persistent {
             self.apply(state);
         } else if state.outlasts_data() {
@@ -190,11 +214,14 @@ impl Follower {
         }
         let following = &self.node.registry.following;
         if new.primary.is_some() {
-            following.start(new.epoch, new.is_loading);
-            self.node.waiters.refuse_writers();
+            following.start(new.epoch, new.route().map(|route| route.index), new.is_loading);
+            self.node.waiters.refuse_writers(&self.node.registry);
             self.node.registry.feed.end("this server has become a replica");
         } else {
             following.stop();
+        }
+        for slot in self.node.registry.slots() {
+            slot.follows_alone.store(following.only() == Some(slot.index()), Relaxed);
         }
         self.is_cut_over.store(new.cut_over_from.is_some(), Relaxed);
         *state = new;

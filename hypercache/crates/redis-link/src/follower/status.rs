@@ -49,6 +49,9 @@ pub struct Status {
     pub id: Option<String>,
     /// How much of the primary's stream is applied and committed.
     pub offset: u64,
+    /// The `offset` after the last full sync or write, apart from deletions that may be expiries or evictions.
+    #[serde(default)]
+    pub written_offset: u64,
     /// When the primary last sent something.
     pub last_io: Option<u64>,
     /// When the link went down, if it has ever been up.

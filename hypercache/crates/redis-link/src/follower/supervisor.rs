@@ -129,10 +129,11 @@ impl Follower {
     }
 
     /// Whether this node should own the link. A live owner retains the link. Otherwise the link goes to the leader of
-    /// database 0, or of that database's first partition.
+    /// the route's store or of database 0, or of that store's first partition.
     fn is_candidate(&self, cluster: &Cluster, state: &State) -> bool {
         let (map, me) = (cluster.view().map(), cluster.me());
-        let leader = || map.partition(self.node.registry.get(0)?.group(), 0)?.leader;
+        let store = state.route().and_then(|route| self.node.registry.get(route.index));
+        let leader = || map.partition(store.or(self.node.registry.get(0))?.group(), 0)?.leader;
         cluster.view().may_serve_at(Instant::now())
             && state.owner.filter(|owner| map.is_live(*owner)).or_else(leader) == Some(me)
     }

@@ -5,7 +5,7 @@ use hypercache_cluster::NodeId;
 use hypercache_config::ServerAddress;
 
 use crate::follower::guard::FollowRefusal;
-use crate::follower::state::State;
+use crate::follower::state::{Route, State};
 
 impl State {
     fn follows(&self, primary: &ServerAddress) -> bool {
@@ -18,11 +18,14 @@ impl State {
     }
 
     /// A guarded link to a primary. A running link keeps its owner and epoch, so that it can try a partial resync.
+    /// It also keeps its route, so that a change of the primary never replaces the other stores.
     fn following(&self, primary: &ServerAddress) -> Self {
         let was_following = self.primary.is_some();
         let continues = was_following && self.can_switch && self.error.is_none() && !self.is_ending;
         Self {
             primary: Some((primary.host.clone(), primary.port)),
+            route: self.route().cloned(),
+            libraries: if was_following { self.libraries.clone() } else { Default::default() },
             epoch: if continues { self.epoch } else { self.next_epoch() },
             owner: self.owner.filter(|_| continues),
             can_switch: continues,
@@ -42,12 +45,29 @@ impl State {
     pub(super) fn after_command(&self, primary: &ServerAddress, guard: bool) -> Self {
         let is_same = self.follows(primary) && !self.needs_empty;
         let is_confirmed = self.is_confirmed || !(is_same && guard);
+        let guard = guard || self.route().is_some();
         let migration = Some(guard || is_same && self.is_migration());
         let guard = Some(guard || is_same && self.is_guarded());
         if self.is_linked_to(primary) {
             return Self { guard, migration, ..self.clone() };
         }
         Self { guard, migration, is_confirmed, ..self.following(primary) }
+    }
+
+    /// The state after `REPLICAOF`, with or without a route. A route implies `GUARD`.
+    pub(super) fn after_routed_command(
+        &self,
+        primary: &ServerAddress,
+        guard: bool,
+        route: Option<&Route>,
+    ) -> Result<Self, String> {
+        let Some(route) = route else { return Ok(self.after_command(primary, guard)) };
+        let is_same = |it: &Route| (it.database, &it.store) == (route.database, &route.store);
+        if self.primary.is_some() && !self.route().is_some_and(is_same) {
+            let subject = self.route().map_or("this server".to_owned(), |it| format!("store {}", it.store));
+            return Err(format!("{subject} already follows a primary; cut it over first"));
+        }
+        Ok(Self { route: Some(route.clone()), ..self.after_command(primary, true) })
     }
 
     /// The state of a cluster after the start of the member `me`, and the reason if its primary is not followed.

@@ -372,6 +372,10 @@ pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Com
             comparison.unchecked.push(name);
             continue;
         };
+        // One store has its own values of these, and its clients select no other database.
+        if target.only.is_some() && (matches!(area, Area::Durability | Area::Memory) || name == "databases") {
+            continue;
+        }
         let Some(mut difference) = describe(name, area, effect, (from, now), target.name) else { continue };
         let value = match from.text(name) {
             Some(points) if name == "save" && target.takes_directives => points.to_owned(),
@@ -386,7 +390,8 @@ pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Com
         } else {
             difference.command = target.command(["CONFIG", "SET", name, &value]);
             // Do not carry over `maxmemory` if the target has a limit: that limit may be all that its machine allows.
-            difference.group = group.filter(|_| name != "maxmemory" || effect == UNLIMITED);
+            difference.group =
+                group.filter(|_| target.only.is_none() && (name != "maxmemory" || effect == UNLIMITED));
             difference.parameter = Some((name, value));
         }
         comparison.differences.push(difference);
@@ -399,7 +404,8 @@ pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Com
 /// The differences of a store that receives a database, other than those that it shares with database 0.
 fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Difference>> {
     let (target, name, index) = (to.settings, store.get("name")?, store.get("index")?);
-    if index != "0" && !from.settings.used_databases.contains(index) {
+    let is_used = index == "0" || from.settings.used_databases.contains(index);
+    if !target.only.as_ref().map_or(is_used, |(only, _)| only == name) {
         return None;
     }
     let place = format!("the store {name} of {}", target.name);
@@ -425,9 +431,12 @@ fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Dif
         persistence.save_points =
             to.save_points().filter(|it| !matches!(it.0[..], [[_, 1]])).unwrap_or_default();
     }
-    let parameters = store_parameters(&persistence, Eviction::from_word(store.get("eviction")?)?);
-    let (own, is_numbered) =
-        (Side { parameters: &parameters, ..to }, database::is_numbered(index.parse().ok()?, name));
+    let mut parameters = store_parameters(&persistence, Eviction::from_word(store.get("eviction")?)?);
+    if target.only.is_some() {
+        parameters.insert("maxmemory".to_owned(), store.get("max-memory")?.clone());
+    }
+    let own = Side { parameters: &parameters, ..to };
+    let is_numbered = target.only.is_none() && database::is_numbered(index.parse().ok()?, name);
     for (name, area, _, check) in RULES.into_iter().filter(|(name, ..)| parameters.contains_key(*name)) {
         let effect =
             check(name, from, own).filter(|effect| !is_numbered || Some(*effect) != check(name, from, to));
@@ -441,6 +450,7 @@ fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Dif
             _ if area == Area::Durability && to.has_persistence_off() => {
                 difference.with_instruction("remove `persistence.enabled: false`".to_owned())
             }
+            "maxmemory" => with_fix(difference, &["MAXMEMORY", &value]),
             "maxmemory-policy" => with_fix(difference, &["EVICTION", &value]),
             "appendfsync" => with_fix(difference, &["PERSISTENCE", wanted_mode(from), "FSYNC", &value]),
             "save" => with_fix(difference, &["PERSISTENCE", wanted_mode(from), "SNAPSHOTINTERVAL", &seconds]),

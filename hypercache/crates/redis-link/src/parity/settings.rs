@@ -46,6 +46,8 @@ pub struct Settings {
     pub(crate) users: Users,
     /// The stores of a running node.
     pub(crate) stores: Vec<Fields>,
+    /// The name and the index of the one store that receives the data, if the others belong to other applications.
+    pub only: Option<(String, String)>,
     /// The databases that have keys.
     pub(crate) used_databases: Vec<String>,
     /// The commands that the server has run.
@@ -86,6 +88,7 @@ impl Settings {
             parameters,
             users,
             stores,
+            only: None,
             used_databases: info
                 .keys()
                 .filter_map(|field| field.strip_prefix("db"))

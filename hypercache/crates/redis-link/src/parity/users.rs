@@ -244,7 +244,44 @@ pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Com
     // A login without a password proves that the user has none.
     let is_known = |name: &&String| target.users.is_complete || target.users.get(name).is_some_and(is_open);
     let names = source.users.accounts.keys().filter(is_known);
-    comparison.differences.extend(names.filter_map(|name| difference(name, source, target)));
+    let differences = names.filter_map(|name| difference(name, source, target));
+    match &target.only {
+        Some(store) => comparison.differences.extend(compare_for_store(store, source, target, differences)),
+        None => comparison.differences.extend(differences),
+    }
+}
+
+/// The target's users belong to other applications too, so the fix is a user for the store. With one, the `differences`
+/// between users of the same name do not matter.
+fn compare_for_store(
+    (name, index): &(String, String),
+    source: &Settings,
+    target: &Settings,
+    differences: impl Iterator<Item = Difference>,
+) -> Vec<Difference> {
+    let names_store = |selector: &Selector| {
+        let rule = selector.stores_text().unwrap_or_default();
+        rule.split(['=', ',']).skip(1).any(|store| store == name || store == index)
+    };
+    let reaches_store =
+        |it: &Account| it.selectors().iter().any(|it| it.allows_all_stores() || names_store(it));
+    if source.users.is_open() == Some(false)
+        && target.users.get(DEFAULT_USER).is_some_and(|it| is_open(it) && reaches_store(it))
+    {
+        let text = format!("clients need a password on {}, but none for the store {name}", source.name);
+        let instruction = "give the user default a password, or a db= rule without that store".to_owned();
+        return vec![Difference::new(Area::Access, true, text).with_instruction(instruction)];
+    }
+    let mut accounts = target.users.accounts.values().flatten();
+    let has_user = accounts.any(|it| can_log_in(it) && it.selectors().iter().any(names_store));
+    // The user `default` is shared.
+    let (user, rule) = (if name == DEFAULT_USER { "app" } else { name }, format!("db={name}"));
+    let fix = ["ACL", "SETUSER", user, "on", ">PASSWORD", "~*", "&*", "+@all", "-@admin", &rule];
+    let with_fix = |it: Difference| Difference {
+        command: target.command(fix),
+        ..Difference::new(it.area, true, it.text)
+    };
+    differences.filter(|it| it.is_loss && !has_user).map(with_fix).collect()
 }
 
 /// How a user differs between the running servers: whether the difference is a loss, its description, and the ACL rules

@@ -80,7 +80,7 @@ impl Primary {
     /// What this node can serve now.
     pub(super) fn coverage(&self, is_rdb_only: bool) -> Result<Coverage, ReplyError> {
         let registry = &self.node.registry;
-        if registry.following.is_loading() || registry.following.is_active() && !is_rdb_only {
+        if registry.following.is_loading() || registry.following.link() != 0 && !is_rdb_only {
             return Err(FOLLOWING);
         }
         let Some(cluster) = &self.node.cluster else { return Ok(Coverage { group: None, generation: 0 }) };

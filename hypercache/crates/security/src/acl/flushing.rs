@@ -17,7 +17,7 @@ pub(super) fn empties_store(command: &Command, args: Args<'_>, registry: Option<
         // A replica's data is its primary's already, so a Sentinel needs no right to flush.
         "REPLICAOF" | "SLAVEOF" => {
             args.get(2).is_some_and(|port| !port.eq_ignore_ascii_case(b"ONE"))
-                && !registry.is_some_and(|registry| registry.following.is_active())
+                && !registry.is_some_and(|registry| registry.following.covers_all())
         }
         _ => false,
     }

@@ -36,7 +36,7 @@ impl Notifier {
         }
         for notice in notices.keys {
             // As in Redis, the keys of a full sync are no events.
-            if let Some((_, event)) = notice.event.filter(|_| !self.registry.following.is_loading()) {
+            if let Some((_, event)) = notice.event.filter(|_| !self.registry.following.loads(notice.store)) {
                 self.publish(&notice, event);
             }
             let Some(cause) = notice.modified else { continue };

@@ -1,6 +1,7 @@
 //! `hypercache migrate`.
 
 mod fixes;
+mod into_store;
 pub mod parity;
 mod refusals;
 mod settings;

@@ -54,6 +54,7 @@ pub async fn inventory(context: Context<OnlyQuery>, headers: HeaderMap) -> Resul
         keys.insert(info.index, count.unsigned_abs());
     }
     catalog.time = unix_millis();
+    let is_following = keys.keys().any(|index| state.registry.following.covers(*index));
     let mut inventory = Inventory {
         catalog,
         keys,
@@ -65,7 +66,7 @@ pub async fn inventory(context: Context<OnlyQuery>, headers: HeaderMap) -> Resul
         databases: state.registry.database_count(),
         max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
         accepts_parts: true,
-        is_following: state.registry.following.is_active(),
+        is_following,
         keeps_settings: !is_unrestricted(&context),
         can_compress: true,
         can_search: true,

@@ -24,6 +24,7 @@ use hypercache_persistence_files::DataDir;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::redis_files::{Command, Progress, Record, RedisFiles, Torn};
 use hypercache_resp::{Protocol, ReplyWriter};
+use hypercache_store::Registry;
 use hypercache_store::admission::Arrival;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Telemetry;
@@ -76,13 +77,13 @@ pub fn import_with(
     if options.checks_room {
         capacity::check_room(&state.registry)?;
     }
-    transfer.warnings.extend(exceeded_limits(&state));
+    transfer.warnings.extend(exceeded_limits(&state.registry));
     (options.progress)("saving", 0, 0);
     save(&state, &directory)?;
     Ok(transfer)
 }
 
-fn check_empty(directory: &Path) -> Result<(), TransferError> {
+pub(super) fn check_empty(directory: &Path) -> Result<(), TransferError> {
     let is_member = identity::is_member(&RealDisk, &directory.join(identity::DIRECTORY));
     if is_member.map_err(|error| TransferError::Unreadable(error.to_string()))? {
         return Err(TransferError::Member(directory.to_owned()));
@@ -94,8 +95,7 @@ fn check_empty(directory: &Path) -> Result<(), TransferError> {
 }
 
 /// A warning for each data limit that the imported keys exceed. Like Redis, a node loads them all and evicts afterwards.
-fn exceeded_limits(state: &NodeState) -> Vec<String> {
-    let registry = &state.registry;
+pub(super) fn exceeded_limits(registry: &Registry) -> Vec<String> {
     let stores = registry.all().map(|store| {
         let limit = store.limit_bytes();
         (format!("max_memory of store {}", store.name()), store.approximate_bytes(limit), limit)
@@ -112,7 +112,7 @@ fn exceeded_limits(state: &NodeState) -> Vec<String> {
     exceeded.map(warning).collect()
 }
 
-fn save(state: &NodeState, directory: &Path) -> Result<(), TransferError> {
+pub(super) fn save(state: &NodeState, directory: &Path) -> Result<(), TransferError> {
     let unwritable = |error| TransferError::Target { path: directory.to_owned(), error };
     let created = staging::missing_directories(directory);
     let lock = DataDir::open(directory).map_err(NodeError::from)?;

@@ -9,7 +9,7 @@ use hypercache_config::{Config, MemoryLimit, Overrides, database, environment};
 use hypercache_persistence_files::backup::{Contents, Dataset, Key, StoreInfo, Visit};
 use hypercache_persistence_files::redis_files::{Progress, Torn};
 use hypercache_store::clock::unix_millis;
-use hypercache_telemetry::TelemetryGuard;
+use hypercache_telemetry::{Telemetry, TelemetryGuard};
 
 use crate::offline::import_export::Transfer;
 use crate::offline::import_export::import::load;
@@ -19,7 +19,7 @@ struct Replayed {
     state: Arc<NodeState>,
     transfer: Transfer,
     torn: Option<Torn>,
-    _telemetry: TelemetryGuard,
+    _telemetry: Option<TelemetryGuard>,
 }
 
 /// Makes the reading of Redis data files fail before it exceeds the memory of the cgroup or the machine.
@@ -29,12 +29,24 @@ pub fn limit_memory() {
 
 /// Loads Redis data files into a temporary node that has no listeners and no data directory.
 pub fn replay_in_memory(from: &Path, progress: Progress<'_>) -> Result<Box<dyn Dataset>, String> {
+    replay(from, progress, None)
+}
+
+/// As `replay_in_memory`, in a process that may have started its telemetry.
+pub(super) fn replay(
+    from: &Path,
+    progress: Progress<'_>,
+    started: Option<&Telemetry>,
+) -> Result<Box<dyn Dataset>, String> {
     let renames = environment::of_process().filter(|(name, _)| name == environment::RENAMES_VARIABLE);
     let mut config =
         Config::load(&Overrides::default(), renames).map_err(|errors| errors.to_string())?.config;
     (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
-    let (telemetry, guard) = start_telemetry(&config).map_err(|error| error.to_string())?;
-    let state = crate::state(config, telemetry.clone()).map_err(|error| error.to_string())?;
+    let (telemetry, guard) = match started {
+        Some(telemetry) => (telemetry.clone(), None),
+        None => start_telemetry(&config).map(|(it, guard)| (it, Some(guard))).map_err(|it| it.to_string())?,
+    };
+    let state = crate::state(config, telemetry).map_err(|error| error.to_string())?;
     let (transfer, torn) = load(&state, from, progress).map_err(|error| error.to_string())?;
     Ok(Box::new(Replayed { state, transfer, torn, _telemetry: guard }))
 }

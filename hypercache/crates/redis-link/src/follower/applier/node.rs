@@ -47,6 +47,7 @@ impl Applier<'_> {
         let command = table().resolve(args);
         let is_write = matches!(command.spec.run, Run::Data(_)) && !command.spec.flags.has(Flags::LINK_ONLY);
         match &args[0] {
+            _ if self.link.route.is_some() && !(is_write && self.link.takes(self.database)) => Ok(()),
             b"CREATESTORE" => self.put_store(&args[1], Some(count(args.get(2).ok_or_else(invalid)?)?)),
             b"DROPSTORE" => self.put_store(&args[1], None),
             b"SETINDEXES" => self.set_indexes(&serde_json::from_slice(&args[1]).map_err(|_| invalid())?),
@@ -79,7 +80,7 @@ impl Applier<'_> {
 
     /// Selects the stream's database again. If it was dropped, the primary selects or creates one before it writes.
     pub(in crate::follower) fn reselect(&mut self) -> Result<(), Problem> {
-        let is_dropped = self.stores.contains(&self.database) && self.registry.get(self.database).is_none();
+        let is_dropped = self.stores.contains(&self.store()) && self.registry.get(self.store()).is_none();
         if is_dropped { Ok(()) } else { self.select(self.database) }
     }
 

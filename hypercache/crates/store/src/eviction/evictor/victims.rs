@@ -34,7 +34,7 @@ pub(super) type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
 
 impl Evictor {
     pub(super) fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
-        !self.registry.following.is_active()
+        !self.registry.following.covers(store.index())
             && (self.registry.leads(store, shard) || matches!(self.audience, Audience::Recovery(_)))
             && among.is_none_or(|among| among(store, shard))
     }
