@@ -3,7 +3,7 @@
 from board import board
 from links import to
 from panels import graph, limit, stat, steps
-from promql import gauge, largest, occurred, or_else, rate, ratio, select
+from promql import gauge, labelled, largest, more, occurred, or_else, over_range, rate, ratio, select, share
 from tables import figures
 
 USED = select("hypercache_memory_used_bytes")
@@ -25,6 +25,12 @@ DAY = 86400
 NEVER = 10**10
 PREDICTED = "hypercache_store_predicted_hit_ratio"
 STORE_MEMORY = "hypercache_store_memory_bytes"
+BUDGET = f"min by (store) ({select('hypercache_store_limit_bytes')} > 0)"
+CONFIGURED = gauge("hypercache_store_configured_limit_bytes", "store", of="max")
+SHARED = gauge("hypercache_memory_shared_bytes", of="min")
+COMMANDS = f"round({over_range(more('hypercache_store_commands_total', 'store'))})"
+BY_USER = over_range(more("hypercache_store_user_commands_total", "store", "user"))
+BUSIEST = labelled(f"topk by (store) (1, {BY_USER} > 0)", busiest_user="{user}")
 FORECAST = {"unit": "s", "decimals": 0, "colours": steps("red", (DAY, "orange"), (7 * DAY, "green"))}
 FORECAST |= {"words": {NEVER: ("Not growing", "green")}, "empty": "Needs an hour of data"}
 
@@ -87,12 +93,18 @@ BOARD = board(
     [
         figures(
             "Stores",
-            "The stores that have keys. Memory is that on the fullest node, with replicas. The hit ratios at multiples of "
-            "the current size are predictions: where they are alike, more memory does not help.",
-            {"store": 170},
+            "Sizes are those on the fullest node, with replicas. A store has a budget, which may be scaled down to fit, or "
+            "uses the shared memory. Traffic is that of the time range. The hit ratios at multiples of the current size are "
+            "predictions: where they are alike, more memory does not help.",
+            {"store": 140, "busiest_user": 130},
             {
-                "Memory": (in_use(of_store(STORE_MEMORY)), "bytes"),
-                "Limit": (in_use(of_store("hypercache_store_limit_bytes") + " > 0"), "bytes"),
+                "Budget": (BUDGET, "bytes"),
+                "Scaled from": (f"{CONFIGURED} > {BUDGET}", "bytes"),
+                "Shared": (f"({CONFIGURED} == 0) + on () group_left () {SHARED}", "bytes"),
+                "Used": (of_store(STORE_MEMORY), "bytes"),
+                "Hit ratio": (over_range(share("hypercache_store_lookups_total", 'result="hit"', "store")), "percentunit"),
+                "Evictions": (f"round({over_range(more('hypercache_evicted_keys_total', 'store'))})", "short"),
+                "Commands": (f"({COMMANDS} + on (store) group_left (busiest_user) 0 * {BUSIEST}) or on (store) {COMMANDS}", "short"),
                 "Keys": (in_use(gauge("hypercache_store_keys", "store", where='kind="all"')), "short"),
                 "With TTL": (in_use(gauge("hypercache_store_keys", "store", where='kind="expiring"')), "short"),
                 **{
@@ -100,8 +112,8 @@ BOARD = board(
                     for size in (0.5, 1, 2, 4)
                 },
             },
-            order="Memory",
-            empty="No keys reported",
+            order="Used",
+            empty="No stores reported",
             links=[to("effectiveness"), to("keyspace")],
         )
     ],

@@ -61,7 +61,7 @@ def figures(
     """
     targets = queries({name: query for name, (query, _) in columns.items()}, format="table", **INSTANT)
     shown: Columns = {
-        label: ("Pattern" if label == "prefix" else label.capitalize(), wide(width) | WRAPPED)
+        label: ("Pattern" if label == "prefix" else label.replace("_", " ").capitalize(), wide(width) | WRAPPED)
         for label, width in labels.items()
     }
     for target, (heading, (_, unit)) in zip(targets, columns.items(), strict=True):

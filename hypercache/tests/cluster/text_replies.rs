@@ -2,15 +2,18 @@
 
 use hypercache_test_support::{Cluster, STABLE_LEADERS};
 
-use crate::support::text_replies::{check_reports, pages};
+use crate::support::text_replies::{TEAMS, check_reports, check_stores, pages};
 
 #[test]
 fn every_node_of_a_cluster_replies_in_lines_and_names_a_missing_one() {
-    let mut cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
+    let mut cluster = Cluster::builder().factor(3).yaml(&format!("{STABLE_LEADERS}\n{TEAMS}")).start();
+    check_stores(&Vec::from_iter(cluster.running()));
     check_reports(&Vec::from_iter(cluster.running()));
     cluster.kill(2);
-    for page in pages(&cluster[0], "CLIENT COSTS", "clients") {
-        assert!(page.contains("\nIncomplete: no reply from node-3 ("), "{page}");
+    for (command, subcommand) in [("CLIENT COSTS", "clients"), ("STORE LIST", "stores")] {
+        for page in pages(&cluster[0], command, subcommand) {
+            assert!(page.contains("\nIncomplete: no reply from node-3 ("), "{page}");
+        }
+        assert_eq!(cluster[0].cli(&[subcommand]).code, Some(3));
     }
-    assert_eq!(cluster[0].cli(&["clients"]).code, Some(3));
 }

@@ -190,7 +190,7 @@ fn a_user_limited_to_a_store_sees_nothing_of_the_others() {
 fn no_route_lets_a_limited_user_reach_another_store_or_manage_the_node() {
     const OPEN: &str = "/ /api/bulk /api/cache /api/cache/ /api/cache/stats /api/clients /api/cluster \
         /api/diagnose /api/diagnose/compare /api/history /api/openapi.json /api/prefixes /api/queues /api/stores \
-        /console/{file} /health /health/leader /health/live /health/ready /stats";
+        /api/usage /console/{file} /health /health/leader /health/live /health/ready /stats";
     let node = TestNode::configured("stores: [{ name: default }, { name: own }]");
     let mut admin = node.client();
     admin.run("SET classified classified");

@@ -3,7 +3,7 @@
 use hypercache_test_support::TestNode;
 use serde_json::Value;
 
-use crate::support::text_replies::{check_reports, lines};
+use crate::support::text_replies::{TEAMS, check_reports, check_stores, lines};
 
 #[test]
 fn a_node_replies_in_lines() {
@@ -21,6 +21,14 @@ fn a_node_replies_in_lines() {
 }
 
 #[test]
+fn the_table_of_stores_shows_what_clients_did() {
+    check_stores(&[&TestNode::configured(TEAMS)]);
+    let node = TestNode::configured(&format!("cache: {{ max_memory: 512KB }}\n{TEAMS}"));
+    let page = node.cli(&["stores"]).stdout;
+    assert!(["scaled down", "budget share ", " KB of 1 MB"].iter().all(|it| page.contains(it)), "{page}");
+}
+
+#[test]
 fn text_is_an_option_only_as_the_last_word() {
     let node = TestNode::configured("stores:\n  - name: default\n  - name: text\n");
     let mut client = node.client();
@@ -34,6 +42,7 @@ fn text_is_an_option_only_as_the_last_word() {
         ("PREFIXES STORE text TEXT", "No key patterns found."),
         ("QUEUES STORE text", "Bulk(b\"queues\")"),
         ("QUEUES TEXT COUNT 1", "ERR syntax error, TEXT must be the last argument"),
+        ("STORE LIST NODE text", "ERR syntax error, try STORE LIST"),
         ("CLIENT COSTS BY text", "ERR BY must be"),
         ("DIAGNOSE NODE text", "ERR no such node"),
         ("DIAGNOSE SINCE text", "ERR since must be"),

@@ -54,3 +54,47 @@ pub fn check_reports(nodes: &[&TestNode]) {
         assert!(lines(&replies[0])[0].starts_with("\"bill:2\" was deleted "), "{replies:?}");
     }
 }
+
+pub const TEAMS: &str = "stores: [{ name: default }, { name: orders, max_memory: 1MB }, { name: images }]";
+
+/// Three users work through different nodes, and every node must report exactly what they did.
+pub fn check_stores(nodes: &[&TestNode]) {
+    let users = [("shop", "orders", 200), ("b\x1b[0m", "images", 5), ("audit", "orders,images", 3)];
+    let mut clients = Vec::new();
+    for ((user, stores, keys), node) in users.into_iter().zip(nodes.iter().cycle()) {
+        let (mut client, rule) = (node.client(), format!("db={stores}"));
+        client.command_when_served(&["ACL", "SETUSER", user, "on", ">x", "~*", "+@all", &rule]);
+        assert_eq!(text(&client.command(&["AUTH", user, "x"])), "OK");
+        for store in stores.split(',') {
+            for key in (0..keys).map(|key| format!("{keys}:{key}")) {
+                let set = format!("SET {key} {}", "v".repeat(10_000));
+                assert_eq!(client.query(&format!("SELECT {store};{set};STRLEN {key}")), "10000");
+                client.run("GET absent");
+            }
+        }
+        clients.push(client);
+    }
+    // Each store's name, hit ratio, evictions, commands and busiest user.
+    let rows = |page: &str| {
+        let table = page.lines().skip_while(|line| !line.starts_with("STORE")).skip(1);
+        let rows = table.map(|line| Vec::from_iter(line.split_whitespace())).take_while(|it| !it.is_empty());
+        Vec::from_iter(rows.map(|row| format!("{} {}", row[0], row[row.len() - 5..].join(" "))))
+    };
+    let orders = |user: &str| {
+        let kept: usize = nodes[0].query("SELECT orders;DBSIZE").parse().unwrap();
+        format!("orders 50.0 % {} 609 {user}", 203 - kept)
+    };
+    for node in nodes {
+        wait_until("the table agrees with the clients", || {
+            let expected = ["default - - 0 0 -", &orders("shop"), r"images 50.0 % 0 24 b\x1b[0m"];
+            pages(node, "STORE LIST", "stores").iter().all(|page| rows(page) == expected)
+        });
+        let row = &node.get("/api/usage").json()["stores"][1];
+        assert_eq!(row["budget_bytes"], 1 << 20);
+        assert!((500_000..1_500_000).contains(&row["used_bytes"].as_u64().unwrap()), "{row}");
+    }
+    let mut seen = |user: usize| rows(&lines(&clients[user].run("STORE LIST TEXT")).join("\n"));
+    assert_eq!(seen(0), [orders("shop")]);
+    assert_eq!(seen(2), [orders("(hidden)"), "images 50.0 % 0 24 (hidden)".to_owned()]);
+    assert!(nodes[0].metrics().contains("_user_commands_total{store=\"orders\",user=\"shop\"} 600\n"));
+}

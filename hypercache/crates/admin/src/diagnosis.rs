@@ -1,15 +1,16 @@
-//! `PREFIXES`, `QUEUES`, `CLIENT COSTS` and `DIAGNOSE`.
+//! `PREFIXES`, `QUEUES`, `CLIENT COSTS`, `STORE LIST TEXT` and `DIAGNOSE`.
 
 use hypercache_cluster::survey::{Missing, write_missing};
 use hypercache_command::families::why::write_lines;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, store_options};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_diagnosis::recording::timeline;
-use hypercache_diagnosis::{Report, clients, comparison, findings, missing_nodes, prefixes, queues};
+use hypercache_diagnosis::{Report, clients, comparison, findings, missing_nodes, prefixes, queues, stores};
 use hypercache_diagnosis_reports::coverage::MissingNode;
 use hypercache_diagnosis_reports::findings::Diagnosis;
 use hypercache_diagnosis_reports::queues::Queues;
 use hypercache_diagnosis_reports::resp::{Fields, Spelling};
+use hypercache_diagnosis_reports::stores::Usage;
 use hypercache_resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::clock::unix_millis;
 use serde::Serialize;
@@ -135,6 +136,14 @@ fn client_costs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
         Ok(())
     })?;
     run(cx, request, options, move |report, missing| report.lines(by.as_deref(), missing), reply)
+}
+
+pub(super) fn store_usage(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    const SYNTAX: ReplyError = ReplyError::err("syntax error, try STORE LIST [[NODE name] TEXT]");
+    match options(Cursor::at(args, 2), |_| Err(SYNTAX))? {
+        options if options.as_text => run(cx, stores::Request {}, options, Usage::lines, reply),
+        _ => Err(SYNTAX),
+    }
 }
 
 /// The options of every report.

@@ -26,7 +26,7 @@ use crate::config::stores::{self, Intent};
 use crate::config::values::memory;
 use crate::info::census::{self, Counted};
 use crate::shared_state::Editor;
-use crate::{Context, Handler, NodeState, Outcome};
+use crate::{Context, Handler, NodeState, Outcome, diagnosis};
 
 pub const COMMANDS: &[Spec] = &[Spec::container("STORE", Group::Server, STORE)
     .with(Flags::WRITES_FILES)
@@ -81,10 +81,11 @@ const STORE: &[Spec] = &[
         "store",
         "O(N) where N is the number of shards",
     ),
-    inspect("LIST", 2, &Handler::new(list)).with(Flags::HTTP).doc(
+    inspect("LIST", -2, &Handler::new(list)).with(Flags::HTTP).doc(
         "7.2.0",
-        "Returns the settings, size and cumulative statistics of every store, in index order.",
-        "",
+        "Returns the settings, size and cumulative statistics of every store, in index order. With TEXT, replies \
+         with a table of each store's budget, use, traffic and busiest user on all nodes.",
+        "[[NODE name] TEXT]",
         "O(N) where N is the number of shards of all stores",
     ),
 ];
@@ -313,7 +314,10 @@ fn rule(key: &str, value: &str) -> Result<StoreChange, String> {
     }
 }
 
-fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if args.len() > 2 {
+        return diagnosis::store_usage(cx, args, reply);
+    }
     let stores = cx.node.visible_stores(cx.session);
     let (totals, viewer) = (cx.node.telemetry.meters().totals(), cx.node.viewer(cx.session));
     census::reply_with(cx, &stores, reply, move |counts, reply| {

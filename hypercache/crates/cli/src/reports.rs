@@ -1,4 +1,4 @@
-//! `hypercache why`, `prefixes`, `queues` and `clients`, which print what the commands return with `TEXT`.
+//! `hypercache why`, `stores`, `prefixes`, `queues` and `clients`, which print what the commands return with `TEXT`.
 
 use std::ffi::OsString;
 use std::io::{ErrorKind, Write as _};
@@ -10,6 +10,7 @@ use hypercache_diagnosis_reports::clients::Clients;
 use hypercache_diagnosis_reports::coverage::{Coverage, MissingNode};
 use hypercache_diagnosis_reports::prefixes::Prefixes;
 use hypercache_diagnosis_reports::queues::Queues;
+use hypercache_diagnosis_reports::stores::Usage;
 use hypercache_diagnosis_reports::why::Life;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -33,10 +34,15 @@ Exit status: 0 whether or not the key exists, 1 if the node does not respond or 
 
 macro_rules! help {
     ($examples:literal) => {
+        help!($examples, "Rates cover about the last 20 seconds.")
+    };
+    ($examples:literal, $period:literal) => {
         concat!(
             "Examples:\n  ",
             $examples,
-            "\n\nRates cover about the last 20 seconds.\n\nExit status: 0, or 3 if a node is missing from the report, \
+            "\n\n",
+            $period,
+            "\n\nExit status: 0, or 3 if a node is missing from the report, \
              or 1 if the node does not respond or refuses the request."
         )
     };
@@ -53,6 +59,15 @@ pub enum Task {
         /// The key's store, by name or database number, if it is not the default store
         #[arg(long, value_name = "STORE")]
         store: Option<String>,
+        #[command(flatten)]
+        source: Source,
+    },
+    /// List each store's budget, use, hit ratio, evictions, commands and busiest user
+    #[command(after_help = help!("hypercache stores\n  hypercache stores --json", "Counts are totals since each node started."))]
+    Stores {
+        /// Examine only this node instead of the whole cluster
+        #[arg(long, value_name = "NAME")]
+        node: Option<String>,
         #[command(flatten)]
         source: Source,
     },
@@ -119,6 +134,9 @@ pub fn report(task: &Task) -> ExitCode {
             let path = format!("/api/why/{}", percent_encode(key, NON_ALPHANUMERIC));
             source
                 .show(&with_query(&path, [("store", store.as_deref())]), |it: &Life, _| it.lines(key, now()))
+        }
+        Task::Stores { node, source } => {
+            source.show(&with_query("/api/usage", [("node", node.as_deref())]), Usage::lines)
         }
         Task::Prefixes { store, by, rows } => {
             let options = [("store", store.as_deref()), ("by", by.as_deref())];

@@ -18,6 +18,7 @@ mod page;
 pub mod prefixes;
 pub mod queues;
 pub mod resp;
+pub mod stores;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -12,3 +12,4 @@ pub mod queues;
 pub mod stampedes;
 pub mod traffic;
 pub mod usage;
+pub mod users;

@@ -28,6 +28,7 @@ mod remedies;
 mod role;
 mod rounding;
 mod rules;
+pub mod stores;
 mod temporary;
 #[cfg(test)]
 mod tests;
@@ -44,6 +45,7 @@ use hypercache_diagnosis_reports::coverage::MissingNode;
 use hypercache_diagnosis_reports::findings::Mute;
 use hypercache_persistence::durability::Durability;
 use hypercache_session::Clients;
+use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
 use hypercache_telemetry::Telemetry;
 use parking_lot::Mutex;
@@ -78,6 +80,8 @@ pub struct Sources {
 /// One node's part of the reports.
 pub struct Diagnoser {
     sources: Sources,
+    /// In Unix milliseconds.
+    started: u64,
     readings: Mutex<Readings>,
     watch: Mutex<vitals::Watch>,
     probe: OnceLock<Box<dyn vitals::Probe>>,
@@ -96,6 +100,7 @@ impl Diagnoser {
         sources.profiler.costs.attribute_to(&sources.registry, &sources.clients);
         let diagnosis = Arc::new(Self {
             sources,
+            started: unix_millis(),
             readings: Mutex::default(),
             watch: Mutex::default(),
             probe: OnceLock::new(),
@@ -117,6 +122,7 @@ impl Diagnoser {
             .with::<clients::Request>(self)
             .with::<client_rules::Request>(self)
             .with::<queues::Request>(self)
+            .with::<stores::Request>(self)
             .with::<findings::Request>(self)
     }
 

@@ -1,4 +1,4 @@
-//! Exports this node's figures by key pattern and by client.
+//! Exports this node's figures by store, by key pattern and by client.
 
 use std::sync::Arc;
 
@@ -11,10 +11,11 @@ use hypercache_telemetry::definition::MetricInfo;
 use hypercache_telemetry::meters::MISS_REASONS;
 
 use crate::prefixes::Pattern;
-use crate::{Diagnoser, client_rules, queues};
+use crate::{Diagnoser, client_rules, queues, stores};
 
 #[derive(Default)]
 pub(super) struct Series {
+    usage: stores::Reply,
     patterns: Vec<Pattern>,
     accounts: Vec<(Owner, Account)>,
     hosts: Vec<(Owner, Account)>,
@@ -31,6 +32,7 @@ pub(super) fn export(diagnosis: &Arc<Diagnoser>) {
         });
         let current = diagnosis.map(|diagnosis| diagnosis.series());
         if let Some(series) = current.as_ref().or(last.get()) {
+            write_stores(&series.usage, page);
             write_prefixes(&series.patterns, page);
             write_clients(&series.accounts, page);
             write_usage(
@@ -56,6 +58,7 @@ impl Diagnoser {
         let patterns = stores.flat_map(|store| self.patterns(store, &store.prefixes.snapshot(settings), now));
         let ledger = &self.sources.clients.ledger;
         Series {
+            usage: self.store_usage(),
             patterns: patterns.collect(),
             accounts: ledger.identities(),
             hosts: ledger.hosts(),
@@ -68,6 +71,20 @@ impl Drop for Diagnoser {
     fn drop(&mut self) {
         self.last_series.get_or_init(|| self.series());
     }
+}
+
+fn write_stores(usage: &stores::Reply, page: &mut Page) {
+    let rows = || usage.stores.iter().map(|(row, _)| ([row.name.as_str()], row));
+    page.metric(
+        costs::STORE_CONFIGURED.info(),
+        rows().map(|(name, row)| (name, row.configured_bytes as f64)),
+    );
+    page.metric(costs::MEMORY_SHARED.info(), usage.shared_bytes.map(|bytes| ([], bytes as f64)));
+    page.metric(costs::STORE_COMMANDS.info(), rows().map(|(name, row)| (name, row.commands as f64)));
+    let users = usage.stores.iter().flat_map(|(row, users)| {
+        users.iter().map(|(user, commands)| ([row.name.as_str(), user], *commands as f64))
+    });
+    page.metric(costs::STORE_USER_COMMANDS.info(), users);
 }
 
 fn write_prefixes(patterns: &[Pattern], page: &mut Page) {

@@ -62,6 +62,11 @@ impl Viewer {
         self.any(store, |_| true)
     }
 
+    /// Teams can share a store, and nothing says which users belong together.
+    pub(super) fn sees_user(&self, name: &str) -> bool {
+        **self.user.identity.name() == *name || self.sees_all_keys()
+    }
+
     /// The name of a rule can reveal the culprit of a hidden finding.
     pub(super) fn sees_change(&self, change: &Change) -> bool {
         change.store.as_deref().is_none_or(|store| self.sees_store(store))

@@ -49,6 +49,7 @@ use hypercache_diagnosis_workload::prefixes::Prefixes;
 use hypercache_diagnosis_workload::queues::Tracker;
 use hypercache_diagnosis_workload::stampedes::Stampedes;
 use hypercache_diagnosis_workload::traffic::Traffic;
+use hypercache_diagnosis_workload::users::Users;
 pub use pressure::Pressure;
 pub use registry::Registry;
 pub use script_gate::ScriptGate;
@@ -102,6 +103,7 @@ pub struct Store {
     pub stampedes: Stampedes,
     /// The watched keys that abort transactions.
     pub conflicts: Conflicts,
+    pub users: Users,
     /// The lists, sorted sets and streams that may be queues.
     pub queues: Tracker,
     /// The keys that clients set with `NX`.

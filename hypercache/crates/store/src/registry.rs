@@ -373,6 +373,7 @@ impl Registry {
         slot.prefixes.clear();
         slot.stampedes.clear();
         slot.conflicts.clear();
+        slot.users.clear();
         slot.queues.clear();
         slot.locks.clear();
         slot.evictions.begin();

@@ -109,23 +109,25 @@ module.exports = function cardTests(browser, node) {
     assert.ok(sorted.x >= first.x + first.width - 1 && sorted.x + sorted.width <= PHONE.width, `the sorted column is at ${sorted.x}`);
   });
 
-  it('shows the limit that binds, the replica lag, and the connections of the chart', async () => {
+  it('shows budgets, names as text, the replica lag, and the connections of the chart', async () => {
     const page = await browser.open(`${node}/#/command-line`);
     const stats = await (await fetch(`${node}/stats`)).json();
     const MB = 1 << 20;
-    const stores = [0, 10, 90].map((limit, at) => ({ ...stats.stores[0], name: `s${at}`, limit_bytes: limit * MB, usable_bytes: limit * MB, dataset_bytes: 10 * MB }));
+    const counts = { used_bytes: MB, hits: 3, misses: 1, evictions: 7, commands: 1200, busiest_user: '<b>\u202ea</b>' };
+    const stores = [[0, 0], [4, 5]].map(([budget, limit], at) => ({ ...stats.stores[0], ...counts, name: `s${at}`, budget_bytes: budget * MB, configured_bytes: limit * MB }));
+    await override(page, /\/api\/usage/, { stores, shared_bytes: 2 * MB });
     const replica = (name, entries) => ({ node: name, lag_entries: entries, lag_seconds: entries / 100, in_sync: entries === 0 });
     const member = { uptime_seconds: 1, commands: 0, connections: stats.connections, process: stats.memory.process, stores: [], health: null };
     await override(page, /\/stats\?scope/, {
       stores,
-      memory: { ...stats.memory, usable_bytes: 100 * MB, dataset_bytes: 30 * MB },
       connections: { resp: 10, http: 9 },
       nodes: [{ ...member, node: 'n10', replicas: [replica('n2', 250)] }, { ...member, node: 'n2', replicas: [replica('n10', 0)] }],
     });
     // The node does not know the invented stores and members.
     await page.route(/[?&]node=|\/mrc/, (route) => route.fulfill({ status: 404, json: { detail: 'unknown' } }));
     await visit(page, 'Stores');
-    await reads(page, '#stores td:nth-child(6)', /^100 MB \(maxmemory\)\|10 MB\|100 MB \(maxmemory\)$/);
+    await reads(page, '#stores td:nth-child(-n+8)', /^shared\|.*\|4\sMB of 5\sMB\|1\sMB\|25\s%\|75\s%\|7\|1,200\|<b>\\.+a<\/b>$/);
+    await reads(page, '#stores-note', /scaled down\. Stores without a budget share 2\sMB/);
     await reads(page, '#this-node :is(th, td:nth-child(5))', /^n2\|not in sync: 250 entries, 2\.5 s\|n10\|none$/);
     await reads(page, '#connections-title', 'Connections 10 RESP and 9 HTTP');
   });

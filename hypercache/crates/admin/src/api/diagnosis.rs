@@ -1,10 +1,10 @@
-//! The reports of the crate `diagnosis`: prefixes, clients, queues, findings and history.
+//! The reports of the crate `diagnosis`: stores, prefixes, clients, queues, findings and history.
 
 use std::num::NonZeroUsize;
 
 use axum::Json;
 use hypercache_diagnosis::recording::{charts, timeline};
-use hypercache_diagnosis::{Report, clients, comparison, findings, prefixes, queues};
+use hypercache_diagnosis::{Report, clients, comparison, findings, prefixes, queues, stores};
 use hypercache_diagnosis_reports::clients::Clients;
 use hypercache_diagnosis_reports::comparison::Comparison;
 use hypercache_diagnosis_reports::coverage::Coverage;
@@ -12,6 +12,7 @@ use hypercache_diagnosis_reports::findings::Diagnosis;
 use hypercache_diagnosis_reports::history::History;
 use hypercache_diagnosis_reports::prefixes::Prefixes;
 use hypercache_diagnosis_reports::queues::Queues;
+use hypercache_diagnosis_reports::stores::Usage;
 use hypercache_diagnosis_reports::timeline::Timeline;
 use hypercache_server_http::context::{Context, RequestContext};
 use hypercache_server_http::openapi::schema::Schema;
@@ -21,6 +22,14 @@ use hypercache_server_http::survey::Covered;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::IntoParams;
+
+/// The query string of `/api/usage`.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, default)]
+pub struct UsageQuery {
+    /// The only node to ask. All nodes if omitted.
+    node: Option<String>,
+}
 
 /// The query string of `/api/prefixes`.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -105,6 +114,14 @@ pub struct CompareQuery {
     baseline_until: Option<String>,
     /// The only node to ask. All nodes if omitted.
     node: Option<String>,
+}
+
+/// Returns each store's budget, use, traffic and busiest user (`STORE LIST TEXT`).
+#[utoipa::path(get, path = "/api/usage")]
+pub async fn usage(context: Context<UsageQuery>) -> Result<Json<Covered<Usage>>, Problem> {
+    let UsageQuery { node } = context.query()?;
+    context.permit("STORE LIST")?;
+    report(&context, stores::Request {}, node).await.map(Json)
 }
 
 /// Returns statistics by key pattern (`PREFIXES`).

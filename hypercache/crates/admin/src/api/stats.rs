@@ -240,7 +240,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> report::Store {
         limit_bytes: rules.max_memory,
         leader_bytes: own.total_bytes() as u64,
         dataset_bytes: memory_bytes,
-        usable_bytes: rules.max_memory,
+        usable_bytes: store.limit_bytes(),
         eviction: rules.eviction.word().to_owned(),
         default_ttl_seconds: (!rules.default_ttl.is_zero()).then_some(rules.default_ttl.as_secs_f64()),
         filter_rate: rules.cuckoo_filter,

@@ -60,7 +60,7 @@ impl Costs {
         self.clients.get()
     }
 
-    /// Counts an executed command for the patterns of its keys, if it is sampled and this node has received it.
+    /// Counts an executed command for its user and its keys' patterns, if it is sampled and this node has received it.
     #[inline(always)]
     pub(super) fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured) {
         if EXECUTIONS.with(|sampler| sampler.is_due(measured.execution_ns)) {
@@ -86,8 +86,13 @@ impl Costs {
         else {
             return;
         };
-        let is_access = call.command.read_kind != ReadKind::Statistics;
-        let Some(store) = registry.selected(session.selected()).filter(|_| is_access) else { return };
+        let Some(store) = registry.selected(session.selected()) else { return };
+        if let Some(user) = session.client.user().filter(|_| call.command.spec.group.uses_store()) {
+            store.users.add(user, weight);
+        }
+        if call.command.read_kind == ReadKind::Statistics {
+            return;
+        }
         let keys = || call.keys().take(KEYS_MAX);
         let group = keys().count();
         for key in keys() {

@@ -45,3 +45,10 @@ impl Group {
         }
     }
 }
+
+impl Group {
+    /// Whether its commands count as use of the selected store. Handshakes and monitoring do not.
+    pub fn uses_store(self) -> bool {
+        !matches!(self, Self::Cluster | Self::Connection | Self::Server)
+    }
+}

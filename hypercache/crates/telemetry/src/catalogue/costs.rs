@@ -1,8 +1,20 @@
-//! The metrics by key pattern, by queue and by client.
+//! The metrics by store, by key pattern, by queue and by client.
 
 use crate::definition::{CounterDef, GaugeDef, catalogue};
 
 catalogue! {
+    GaugeDef STORE_CONFIGURED ["store"] Collected "hypercache_store_configured_limit_bytes";
+    "A store's max_memory; it exceeds hypercache_store_limit_bytes while the budgets are scaled down."
+
+    GaugeDef MEMORY_SHARED [] Collected "hypercache_memory_shared_bytes";
+    "Memory that the stores without a limit share; absent if it is unlimited."
+
+    CounterDef STORE_COMMANDS ["store"] Collected "hypercache_store_commands_total";
+    "Commands that this node received for a store, without connection, server and cluster commands."
+
+    CounterDef STORE_USER_COMMANDS ["store", "user"] Collected "hypercache_store_user_commands_total";
+    "A store's commands by ACL user, for its 16 busiest users; sampled."
+
     GaugeDef PREFIX_KEYS ["store", "prefix"] Collected "hypercache_prefix_keys";
     "Keys that this node leads, by key pattern; estimated in a large store."
 

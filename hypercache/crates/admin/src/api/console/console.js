@@ -21,7 +21,7 @@ import { Readings } from './readings.js';
 import { Rounds } from './rounds.js';
 import { currentView, notifyRoute, onRoute } from './router.js';
 import { askEach, forNode, setCovered } from './scope.js';
-import { readCurves, readHotKeys, showStores } from './stores.js';
+import { readCurves, readHotKeys, readUsage, showStores, usageRefused } from './stores.js';
 import { pollSeconds } from './time-range.js';
 import { readTimeline, timelineRefused } from './timeline.js';
 import { findings, summary } from './verdict.js';
@@ -53,6 +53,7 @@ const rounds = new Rounds(
     { every: whileShown('comparison', 5), ask: readComparison, refused: comparisonRefused },
     { every: whileShown('jobs', 2), ask: readJobs, refused: jobsRefused },
     { every: whileShown('protections', 5), ask: readProtections, refused: protectionsRefused },
+    { every: whileShown('all-stores', 5), ask: readUsage, refused: usageRefused },
     { every: whileShown('hot-keys', 5), ask: readHotKeys, refused: refusal('hot-keys') },
     { every: whileShown('curve', 5), ask: readCurves, refused: refusal('curve') },
     { every: whileShown('slow', 5), ask: readSlowCommands, refused: refusal('slow') },
@@ -78,14 +79,16 @@ async function readStatistics() {
   showNode(stats, known.recent);
   showInstruments(stats, known.recent);
   showLive(readings.history);
-  showStores(stats.stores, stats.memory);
+  showStores(stats.stores);
   showCompression(stats.stores, known.recent);
 }
 
 /** A user who may not read statistics can still browse keys and run commands. */
 function statisticsRefused(reason) {
   refusal('statistics')(reason);
-  if (reason !== null) Object.assign(known, { stats: null, recent: null, disks: [] });
+  if (reason === null) return;
+  Object.assign(known, { stats: null, recent: null, disks: [] });
+  showStores([]);
 }
 
 async function readHealth() {

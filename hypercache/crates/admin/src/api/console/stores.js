@@ -2,12 +2,12 @@
 
 import { CurveChart } from './chart.js';
 import { choose, chosenStore, offerStores } from './choice.js';
-import { byId, make, say, showRows } from './elements.js';
+import { byId, make, refusal, say, showRows } from './elements.js';
 import { keyLink } from './keys.js';
 import { ask, storePath } from './node.js';
 import { onRoute } from './router.js';
 import { forNode, labelled, mainNodeOf, missingNodes } from './scope.js';
-import { NOTHING, bytes, count, exactly, percent, text } from './words.js';
+import { NOTHING, bytes, count, dateTime, exactly, percent, text } from './words.js';
 
 /** Keys that are listed. */
 const HOT_KEYS = 10;
@@ -31,42 +31,77 @@ const MEASURES = {
 
 const curve = new CurveChart(byId('curve-chart'));
 let names = [];
+let statistics = [];
+let usage = [];
 /** Hit ratios that twice the memory would bring, by store, as they were told last. */
 const predicted = new Map();
 let turn = 0;
 
 onRoute(mark);
 
-/** Shows all stores. */
-export function showStores(stores, memory) {
-  names = stores.map((store) => store.name);
-  showRows(byId('stores'), stores, (store) => store.name, (store) => [
-    () => make('button', { type: 'button', class: 'name', click: () => choose(store.name) }, store.name),
-    exactly(store.keys),
-    exactly(store.replica_keys),
-    bytes(store.dataset_bytes ?? store.memory_bytes),
-    store.bytes_per_key === null ? NOTHING : bytes(store.bytes_per_key),
-    bindingLimit(store, memory),
-    store.eviction,
-    exactly(store.evicted),
-    exactly(store.expired),
-    ratio(store.cache.hit_ratio),
-    ratio(predicted.get(store.name)),
-  ]);
+/** Shows the stores of /stats. */
+export function showStores(stores) {
+  statistics = stores;
+  showTable();
+}
+
+/** Requests what `hypercache stores` prints, and shows it. */
+export async function readUsage() {
+  const report = await ask(forNode('/api/usage'));
+  usage = report.stores;
+  const notes = [
+    usage.some(isScaled) && 'The budgets exceed the capacity, so they are scaled down.',
+    report.shared_bytes !== null && usage.some((store) => store.budget_bytes === 0) && `Stores without a budget share ${bytes(report.shared_bytes)}, and may borrow unused budget.`,
+    `Counts are totals since ${report.node_count > 1 ? 'each node started, the latest' : 'the node started,'} at ${dateTime(report.since)}.`,
+  ];
+  say(byId('stores-note'), [...missingNodes(report), ...notes.filter(Boolean)].join(' '));
+  showTable();
+}
+
+/** @param {?string} reason Why the node refused the request, or null if it did not. */
+export function usageRefused(reason) {
+  refusal('all-stores')(reason);
+  if (reason === null) return;
+  usage = [];
+  say(byId('stores-note'), '');
+  showTable();
+}
+
+/** The two sources need different permissions, so either can be empty. */
+function showTable() {
+  names = (statistics.length > 0 ? statistics : usage).map((store) => store.name);
+  const cell = (value, format = String) => (value === null || value === undefined ? NOTHING : format(value));
+  showRows(byId('stores'), names, (name) => name, (name) => {
+    const [use, store] = [usage, statistics].map((stores) => stores.find((each) => each.name === name));
+    const { hits, misses } = use ?? store.cache;
+    return [
+      () => make('button', { type: 'button', class: 'name', click: () => choose(name) }, name),
+      cell(use, budget),
+      cell(use?.used_bytes, bytes),
+      cell(use?.budget_bytes ? use.used_bytes / use.budget_bytes : null, percent),
+      cell(hits + misses > 0 ? hits / (hits + misses) : null, percent),
+      exactly(use?.evictions ?? store.evicted),
+      cell(use?.commands, exactly),
+      cell(use?.busiest_user),
+      cell(store?.keys, exactly),
+      cell(store?.replica_keys, exactly),
+      cell(store?.bytes_per_key, bytes),
+      cell(store?.eviction),
+      cell(store?.expired, exactly),
+      cell(predicted.get(name), percent),
+    ];
+  });
   offerStores(names);
   mark();
 }
 
-/** The limit that the store reaches first: its own, or the node's, which it shares with the other stores. */
-function bindingLimit(store, memory) {
-  const [own, shared] = [store, memory].map((each) => each.usable_bytes ?? each.limit_bytes);
-  const others = (memory.dataset_bytes ?? memory.data_bytes) - (store.dataset_bytes ?? store.memory_bytes);
-  if (shared > 0 && (own === 0 || own > shared - others)) return `${bytes(shared)} (maxmemory)`;
-  return own > 0 ? bytes(own) : 'none';
+function isScaled(store) {
+  return store.budget_bytes < store.configured_bytes;
 }
 
-function ratio(share) {
-  return share === null || share === undefined ? NOTHING : percent(share);
+function budget(store) {
+  if (store.budget_bytes === 0) return 'shared';
+  return bytes(store.budget_bytes) + (isScaled(store) ? ` of ${bytes(store.configured_bytes)}` : '');
 }
 
 function mark() {

@@ -25,7 +25,8 @@ pub(super) fn set(sum: &mut Stats, nodes: &[(&str, &Stats)], share: Shares<'_>) 
             .iter()
             .filter_map(|(node, stats)| Some((*node, stats.stores.iter().find(|it| it.name == store.name)?)));
         store.dataset_bytes = parts.clone().map(|(_, part)| part.leader_bytes).sum();
-        store.usable_bytes = capacity(parts.map(|(node, part)| (part.limit_bytes, share(&store.name, node))));
+        store.usable_bytes =
+            capacity(parts.map(|(node, part)| (part.usable_bytes, share(&store.name, node))));
     }
     let total: u64 = sum.stores.iter().map(|store| store.dataset_bytes).sum();
     // An empty cluster is assumed to fill its first store.
@@ -60,7 +61,7 @@ mod tests {
     /// The size and capacity of a cluster of three nodes with these limits. `a` leads the given bytes of each store.
     fn cluster(limits: [u64; 3], led: [u64; 2], share: Shares<'_>) -> Value {
         let node = |limit: u64, led: [u64; 2]| {
-            let store = |name: &str, led: u64| json!({ "name": name, "leader_bytes": led, "limit_bytes": limit / 10 });
+            let store = |name: &str, led: u64| json!({ "name": name, "leader_bytes": led, "usable_bytes": limit / 10 });
             sample::<Stats>(
                 json!({ "memory": { "limit_bytes": limit }, "stores": [store("one", led[0]), store("two", led[1])] }),
             )

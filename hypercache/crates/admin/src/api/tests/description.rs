@@ -201,6 +201,7 @@ async fn node_responses(fixture: &Fixture) -> Vec<(&'static str, Value)> {
         ("BulkJobs", "GET", "/api/bulk", String::new()),
         ("Rules", "GET", "/api/rules", String::new()),
         ("Prefixes", "GET", "/api/prefixes", String::new()),
+        ("Usage", "GET", "/api/usage", String::new()),
         ("Queues", "GET", "/api/queues", String::new()),
         ("Clients", "GET", "/api/clients", String::new()),
         ("Diagnosis", "GET", "/api/diagnose", String::new()),
