@@ -6,6 +6,7 @@
 pub mod support;
 
 mod basics;
+mod budgets;
 mod bulk;
 #[cfg(target_os = "linux")]
 mod bulk_work;

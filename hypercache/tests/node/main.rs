@@ -9,6 +9,7 @@ pub mod support;
 mod acl;
 mod bad_clients;
 mod blocking;
+mod budgets;
 mod causes;
 mod client_rules;
 mod clock;

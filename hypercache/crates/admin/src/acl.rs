@@ -233,7 +233,7 @@ fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         // No rule denies a command on an index that does not exist.
         Ok(()) | Err(Denial::NoIndex) => reply.ok(),
         Err(Denial::Index | Denial::Documents) => reply.bulk(denied(1, "index")),
-        Err(Denial::Command) => reply
+        Err(Denial::Command | Denial::Budget) => reply
             .bulk(format!("User {name} has no permissions to run the '{}' command", command.lower_name())),
         Err(Denial::Key(at)) => reply.bulk(denied(at, "key")),
         Err(Denial::Channel(at)) => reply.bulk(denied(at, "channel")),

@@ -8,6 +8,7 @@ pub mod acl;
 mod administration;
 pub mod api;
 mod background;
+pub mod budgets;
 pub mod bulk;
 pub mod bulk_jobs;
 pub mod certificates;

@@ -331,7 +331,7 @@ fn describe((store, count): &Counted<'_>, totals: &Totals, viewer: &Viewer, repl
     let (rules, census) = (store.rules(), store.census());
     let nothing = StoreTotals::default();
     let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
-    reply.map(30 + usize::from(count.missing_partitions > 0));
+    reply.map(31 + usize::from(count.missing_partitions > 0));
     reply.field("name").bulk(&rules.name);
     reply.field("index").count(store.index());
     reply.field("keys").count(count.keys);
@@ -362,6 +362,7 @@ fn describe((store, count): &Counted<'_>, totals: &Totals, viewer: &Viewer, repl
     reply.field("no-evict-prefixes").bulk(viewer.prefixes(&rules.no_evict_prefixes.to_string()));
     reply.field("protected-keys").count(store.keyspace().protected().keys);
     reply.field("protected-bytes").number(store.protected_bytes());
+    reply.field("budget-bytes").number(store.limit_bytes());
     if count.missing_partitions > 0 {
         reply.field("missing-partitions").count(count.missing_partitions);
     }

@@ -116,6 +116,8 @@ fn measure_store(store: &Store) -> StoreReport {
     let (census, compression) = (store.census(), store.keyspace().compression_figures());
     StoreReport {
         used_bytes: census.total_bytes() as u64,
+        fixed_bytes: if census.keys == 0 || store.is_shadow() { 0 } else { store.fixed_bytes() },
+        max_memory: if store.is_shadow() { 0 } else { store.rules().max_memory },
         evicted_keys: store.evictions.evicted_keys_ever(),
         memory: search::are_built(store).then(|| StoreMemory {
             keys: census.keys as u64,

@@ -3,11 +3,13 @@
 //! A threshold is a [`Share`] of a limit. Other modules apply these shares, and define none of their own.
 
 mod budgets;
+mod commitment;
 mod fill;
 pub mod fit;
 mod share;
 
 pub use budgets::{Budgets, data_capacity};
+pub use commitment::Commitment;
 pub use fill::{Fill, SERVING_BYTES, recommended_limit};
 pub use share::Share;
 
@@ -198,6 +200,8 @@ pub fn bookkeeping_ceiling(data_limit: u64) -> u64 {
 
 /// Budgets that exceed the capacity are scaled down to this if a store has none, so that it still accepts writes.
 pub const SCALED_BUDGETS: Share = Share::new(15, 16);
+/// Data that cannot be evicted is reported if it exceeds the shared memory by this. Ordinary writes stay below it.
+pub const OVERCOMMITTED: Share = Share::one_in(16);
 /// New replicas may fill this, so that the node still accepts writes afterwards.
 pub const PLACED: Share = Share::percent(95);
 /// A node may exceed its capacity by this while another leader evicts, and still gets a full sync then.

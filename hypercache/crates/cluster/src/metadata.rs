@@ -198,7 +198,7 @@ impl ClusterMetadata {
                 return Err(Refused::Superseded);
             }
             Change::RaiseFeatureLevel { level, .. } => self.feature_level = self.feature_level.max(*level),
-            Change::CreateDatabase { index } => self.create_database(*index)?,
+            Change::CreateDatabase { index, is_unlimited } => self.create_database(*index, *is_unlimited)?,
             Change::SwapDatabases { left, right } => self.swap_databases(*left, *right)?,
             Change::MakeStore(rules) => self.make_store(rules, 0..STORES_MAX)?,
             Change::CreateStore { rules, indexes } => self.make_store(rules, indexes.clone())?,
@@ -217,6 +217,8 @@ impl ClusterMetadata {
             Change::Rewind { node, vote } => drop(self.rewinds.votes.insert(*node, vote.clone())),
             Change::Configure(edit) => self.configure(edit)?,
             Change::EditIndexes { store, edit } => self.edit_indexes(store, edit)?,
+            Change::IfUnchanged { version, change } if *version == self.version => self.change(change)?,
+            Change::IfUnchanged { .. } => return Err(Refused::Overtaken),
         }
         Ok(())
     }

@@ -489,7 +489,7 @@ fn other_warnings() {
     let text = "cache: {max_memory: 1MB}\nstores: [{name: default, max_memory: 2MB}]\n\
                 telemetry: {log: {stdout: false, files: false}}\n";
     let warnings: Vec<_> = File::new(text).load().unwrap().warnings.iter().map(|w| w.key.clone()).collect();
-    assert_eq!(warnings, ["stores[0].max_memory", "telemetry.log.files"]);
+    assert_eq!(warnings, ["stores", "telemetry.log.files"]);
     let warnings = File::new("cache: {max_memory: 512}").load().unwrap().warnings;
     assert!(warnings[0].to_string().contains("cache.max_memory: is 512 bytes, too little"), "{warnings:?}");
 }

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use hypercache_base::human;
+use hypercache_base::memory_policy::Commitment;
+
 use super::address::overlap;
 use super::cluster::{NAME_BYTES_MAX, check_name};
 use super::notice::{Findings, in_quotes};
@@ -175,8 +178,8 @@ fn stores(config: &Config, unlisted: usize, findings: &mut Findings) {
                 format!("{} is the name of an earlier store", in_quotes(&store.name)),
             );
         }
-        more_than_all(config, store, &path, findings);
     }
+    budgets(config, findings);
 }
 
 fn store_name(store: &Store, key: &str, findings: &mut Findings) {
@@ -226,15 +229,17 @@ pub fn check_store(store: &Store) -> Result<(), String> {
     findings.faults.first().map_or(Ok(()), |fault| Err(fault.to_string()))
 }
 
-fn more_than_all(config: &Config, store: &Store, path: &str, findings: &mut Findings) {
-    let all = config.cache.max_memory;
-    if all != 0 && store.max_memory > all {
+fn budgets(config: &Config, findings: &mut Findings) {
+    let process = if let MemoryLimit::Bytes(bytes) = config.node.memory_limit { bytes } else { 0 };
+    let stores = Vec::from_iter(config.stores.iter().map(|store| (store.max_memory, 0)));
+    let budgets = Commitment::new(config.cache.max_memory, process, &stores).budgets;
+    if budgets.is_scaled() {
         let message = format!(
-            "is {}, more than cache.max_memory ({}), which is reached first",
-            Size(store.max_memory),
-            Size(all)
+            "have budgets (max_memory) of {} in all, but the node's capacity is {}, so the budgets are scaled down",
+            human::bytes(budgets.configured_bytes as f64),
+            human::bytes(budgets.capacity_bytes as f64)
         );
-        findings.warn(&format!("{path}.max_memory"), message);
+        findings.warn("stores", message);
     }
 }
 

@@ -16,6 +16,7 @@ use hypercache_persistence_files::log::LogState;
 use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::pressure::Level;
+use hypercache_store::registry::LimitKind;
 use serde::{Deserialize, Serialize};
 
 use crate::Diagnoser;
@@ -26,7 +27,7 @@ use crate::monitor::{HotKeys, Readings};
 use crate::prefixes::Pattern;
 use crate::queues::QueueEvidence;
 use crate::recording::trends::Outlook;
-use crate::rules::protection::Protection;
+use crate::rules::protection::{Protection, overcommitment};
 use crate::vitals::Vitals;
 
 /// Traces are offered for at most this many of the newest slow log entries.
@@ -60,6 +61,9 @@ pub struct Evidence {
     pub(super) pressure: Option<String>,
     /// The free bytes in partly used pages, if they cause the pressure.
     pub(super) fragmented_bytes: Option<u64>,
+    /// Why the budgets are not guaranteed in full, and what to do.
+    #[serde(default)]
+    pub(super) overcommitment: Option<(String, String)>,
     /// How to raise the process's memory limit.
     pub(super) memory_remedy: String,
     /// The newest first.
@@ -87,6 +91,11 @@ pub(super) struct StoreEvidence {
     pub rejects_writes: bool,
     /// Whether the limit that was reached is the process's, rather than a data limit.
     pub is_at_process_limit: bool,
+    /// Whether it has no budget, and so competes for memory with the other stores that have none.
+    #[serde(default)]
+    pub is_sharing: bool,
+    #[serde(default)]
+    pub is_at_shared_limit: bool,
     /// How to raise the memory limit that constrains the store.
     pub memory_remedy: String,
     /// The predicted hit ratios at 1, 2 and 4 times the limit.
@@ -177,6 +186,7 @@ impl Diagnoser {
             pressure: matches!(level, Level::High | Level::Critical).then(|| level.word().to_owned()),
             fragmented_bytes: sources.registry.fragmented_bytes(),
             memory_remedy: sources.registry.pressure.limit().remedy(),
+            overcommitment: overcommitment(&sources.registry),
             queues: self.queue_summary().evidence.clone(),
             traces: self.traces(now),
             changes: self.changes(),
@@ -215,7 +225,9 @@ impl Diagnoser {
     ) -> StoreEvidence {
         let (registry, name) = (&self.sources.registry, store.name());
         let (basis, limit) = registry.current_size(store);
-        let census = store.census();
+        let (census, reached) = (store.census(), registry.limit_reached(store).map(|it| it.reason));
+        // A store that others have left little memory is not to blame for being full.
+        let is_crowded_out = !store.has_budget() && limit < registry.shared_fixed_bytes() / 4;
         let predict = |it: Prediction| Some([it.hit_ratio(2)?, it.hit_ratio(4)?, it.hit_ratio(8)?]);
         let stampedes = store.stampedes.recent().into_iter().map(|it| Stampede {
             seconds_ago: now.saturating_sub(it.last) / 1000,
@@ -234,8 +246,11 @@ impl Diagnoser {
             can_protect: store.evicts() && store.eviction() != Eviction::Session,
             is_sharded: self.sources.cluster.is_some() && store.group().is_sharded(),
             used_bytes: census.total_bytes() as u64,
-            limit_bytes: (basis != Basis::UsedBytes).then_some(limit),
-            rejects_writes: census.keys > 0 && !store.may_evict() && registry.limit_reached(store).is_some(),
+            limit_bytes: (basis != Basis::UsedBytes && !is_crowded_out).then_some(limit),
+            rejects_writes: census.keys > 0
+                && reached.is_some_and(|it| it == LimitKind::Shared || !store.may_evict()),
+            is_sharing: !store.has_budget(),
+            is_at_shared_limit: reached == Some(LimitKind::Shared),
             is_at_process_limit: registry.pressure_limit().is_some(),
             memory_remedy: registry.remedy(store, registry.binding_limit(store)),
             predictions: registry.prediction(store).and_then(predict),

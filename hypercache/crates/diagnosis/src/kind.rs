@@ -105,8 +105,9 @@ kinds! {
             overdue. Critical from one second."]
         SlowReplica "slow-replica" ["Node", "It takes over 100 ms to confirm writes, in a quarter of a leader's last \
             20 probes."]
-        StoreFull "store-full" ["Store", "It rejects writes because it is at a limit. Critical."]
+        StoreFull "store-full" ["Store", "It rejects writes because it is at a limit. Of the stores without a budget, only the largest is reported. Critical."]
         ProtectedMemory "protected-memory" ["Store", "Its [protected keys](../stores.md#protect-keys-from-eviction) take half of a limit. Critical if it rejects writes."]
+        ProtectedMemory ["Node", "The [budgets](stores.md#budgets) are scaled down, or data that cannot be evicted exceeds the shared memory."]
         MemoryPressure "memory-pressure" ["Node", "The [pressure](../design/memory.md#memory-pressure) is `high` or \
             `critical`. The evidence says if fragmentation is the cause."]
         WalFailing "wal-failing" ["Node", "The WAL cannot be written. Critical."]

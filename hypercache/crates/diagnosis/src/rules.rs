@@ -26,6 +26,8 @@ mod tests;
 #[cfg(test)]
 mod vitals_tests;
 
+use std::collections::BTreeSet;
+
 use hypercache_cluster::survey::Survey;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_diagnosis_reports::findings::Severity;
@@ -239,6 +241,13 @@ fn add(found: &mut Vec<Finding>, new: Finding) {
     known.since = known.since.into_iter().chain(new.since).min();
     known.failures.extend(new.failures);
     known.channel = known.channel.take().or(new.channel);
+}
+
+/// The stores whose keys can take the memory of `store`, which is one of them.
+fn rivals(nodes: &Nodes, store: &str) -> BTreeSet<String> {
+    let is_sharing = parts_of(nodes, store).any(|it| it.is_sharing);
+    let sharing = nodes.iter().flat_map(|(_, node)| &node.stores).filter(|it| is_sharing && it.is_sharing);
+    sharing.map(|it| it.name.clone()).chain([store.to_owned()]).collect()
 }
 
 /// Each node's evidence about one store.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hypercache_admin::NodeState;
+use hypercache_admin::budgets::BudgetCheck;
 use hypercache_admin::command_log::LogQuery;
 use hypercache_admin::hot_keys::tracking;
 use hypercache_backup::{rpc, scheduler};
@@ -22,6 +23,7 @@ pub fn start(state: &NodeState, http: &Arc<HttpState>) {
         .with::<scheduler::StateQuery>(&state.backups)
         .with::<rpc::Restoring>(&state.registry)
         .with::<rpc::RestoringStore>(&state.registry)
+        .with::<BudgetCheck>(&state.registry)
         .with::<Candidates>(&state.registry)
         .with::<LogQuery>(&state.profiler)
         .with::<tracking::Control>(&state.profiler)

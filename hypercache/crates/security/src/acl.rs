@@ -3,6 +3,7 @@
 pub(super) mod absent;
 pub mod access;
 pub mod account;
+mod budgets;
 pub mod categories;
 pub mod configured;
 pub mod fault;

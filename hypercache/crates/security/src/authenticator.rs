@@ -130,6 +130,9 @@ impl Denied {
             Self::Rules(Denial::Key(_)) => "No permissions to access a key".to_owned(),
             Self::Rules(Denial::Channel(_)) => "No permissions to access a channel".to_owned(),
             Self::Rules(Denial::Store(_)) => "No permissions to access database".to_owned(),
+            Self::Rules(Denial::Budget) => {
+                "Only a user with access to all stores may set, raise or remove a store's budget".to_owned()
+            }
             Self::Rules(Denial::Index) => {
                 "User does not have the required permissions to query the index".to_owned()
             }
@@ -161,7 +164,7 @@ impl Denied {
             Self::Rules(Denial::Channel(_)) => {
                 "no permission to access one of the channels used as arguments to the command"
             }
-            Self::Rules(Denial::Store(_)) => "no permission to access the database",
+            Self::Rules(Denial::Store(_) | Denial::Budget) => "no permission to access the database",
             Self::Rules(Denial::NoIndex) | Self::Sort(_) => return self.reply(user, call),
         };
         let text = format!(
@@ -451,7 +454,7 @@ impl Authenticator {
         let lower = command.lower_name();
         let scope = self.scope(session);
         let (denial, reason, object) = match access::check(&user.account, command, args, scope) {
-            Err(denial @ Denial::Command) => (denial, Reason::Command, lower.as_bytes()),
+            Err(denial @ (Denial::Command | Denial::Budget)) => (denial, Reason::Command, lower.as_bytes()),
             Err(denial @ Denial::Key(at)) => (denial, Reason::Key, &args[at]),
             Err(denial @ Denial::Channel(at)) => (denial, Reason::Channel, &args[at]),
             Err(denial @ Denial::Store(at)) => {

@@ -57,7 +57,13 @@ impl Registry {
         let Some(slot) = self.vacancy_at(index) else { return Ok(false) };
         let default = self.get(0).ok_or(Refusal::Unknown)?.rules();
         let name = config::database::free_name(number, |name| self.find_by_name(name).is_some());
-        self.occupy(slot, None, config::Store { name, ..config::Store::clone(&default) }, named)?;
+        let mut rules = config::Store { name, ..config::Store::clone(&default) };
+        let limits = ([self.limit_bytes(); 2], self.pressure.limit().bytes);
+        // `SELECT` must neither fail nor take memory from another store.
+        if self.check_budgets(std::slice::from_ref(&rules), limits, true).is_err() {
+            rules.max_memory = 0;
+        }
+        self.occupy(slot, None, rules, named)?;
         Ok(true)
     }
 

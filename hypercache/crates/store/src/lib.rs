@@ -9,6 +9,7 @@ pub mod budgets;
 pub mod capacity;
 pub mod captures;
 pub mod clock;
+mod commitment;
 pub mod compression;
 mod databases;
 pub mod defragmentation;

@@ -65,6 +65,8 @@ pub struct Registry {
     wal_partition_bits: u32,
     /// `maxmemory`: the limit on all stores together; 0 means none.
     limit_bytes: AtomicU64,
+    /// The value to which `CONFIG UNSET maxmemory` returns.
+    pub configured_limit_bytes: AtomicU64,
     /// The approximate size of all stores, which every write compares with the limit.
     held: Arc<ByteSum>,
     pub(super) ledger: Ledger,
@@ -98,6 +100,8 @@ pub struct Registry {
     pub feed: Feed,
     /// The owner of snapshots, full syncs and other capture work.
     pub captures: Captures,
+    /// A restore holds a clone while it applies settings to stores whose keys it is about to delete.
+    pub replacing: Arc<()>,
     pub(crate) is_recovering: AtomicBool,
     /// The settings of the statistics by key pattern.
     pub prefix_settings: prefixes::Settings,
@@ -132,6 +136,7 @@ impl Registry {
             partition_bits: partitions.trailing_zeros(),
             wal_partition_bits: partitions.trailing_zeros(),
             limit_bytes: cache.max_memory.into(),
+            configured_limit_bytes: cache.max_memory.into(),
             sweep_interval_ms: interval.max(1).into(),
             ..Self::default()
         };

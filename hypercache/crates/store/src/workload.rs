@@ -60,6 +60,10 @@ impl Registry {
         }
         match self.limit_bytes() {
             0 => (Basis::UsedBytes, used),
+            _ if !store.evicts() && self.budget_bytes() > 0 => {
+                let others = self.shared_fixed_bytes().saturating_sub(used);
+                (Basis::NodeLimit, self.shared_limit_bytes().saturating_sub(others).max(used))
+            }
             limit => {
                 let others = self.used_bytes().saturating_sub(used);
                 (Basis::NodeLimit, limit.saturating_sub(others).max(used))

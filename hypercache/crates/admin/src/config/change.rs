@@ -11,11 +11,13 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::{ConfigChangeRefused, ConfigChanged, ConfigWarned};
 use hypercache_tls::State;
 
+use crate::budgets::{BudgetCheck, NodeLimit};
 use crate::config::databases::ForAll;
+use crate::config::derived::MAX_MEMORY;
 use crate::config::known::{Known, Scope, Step};
 use crate::config::overrides::{self, Override};
 use crate::config::profiler::OUTPUT_LIMITS;
-use crate::config::values::{Apply, DatabaseChange, HIDDEN, IMMUTABLE};
+use crate::config::values::{Apply, DatabaseChange, HIDDEN, IMMUTABLE, memory};
 use crate::config::{databases, no_evict, shared, tls};
 use crate::shared_state::Editor;
 use crate::store::audit::without_values;
@@ -171,6 +173,17 @@ impl<'a> Prepared<'a> {
         self.of_scope(scopes).map(stored).collect()
     }
 
+    fn budget_check(&self, is_unset: bool) -> BudgetCheck {
+        let limit = match self.values.iter().find(|(known, _)| known.canonical() == MAX_MEMORY) {
+            Some(_) if is_unset => NodeLimit::Unset,
+            Some((_, text)) => memory(text, 0, i64::MAX).map_or(NodeLimit::Same, NodeLimit::Set),
+            None => NodeLimit::Same,
+        };
+        let mut stores = Vec::from_iter(self.node.registry.databases().map(|it| (*it.rules()).clone()));
+        stores.iter_mut().for_each(|it| it.change_unless_own(|store| self.change_database(store)));
+        BudgetCheck::new(self.node, &stores, limit)
+    }
+
     fn change_database(&self, store: &mut config::Store) {
         self.of_databases.iter().for_each(|change| change(store));
     }
@@ -315,6 +328,7 @@ fn change_here(prepared: Prepared<'_>, is_unset: bool) -> Result<(), Refused> {
     let changes_databases = !prepared.of_databases.is_empty();
     let databases =
         if changes_databases { databases::prepare(node, &change).map_err(refused)? } else { Vec::new() };
+    prepared.budget_check(is_unset).on_this_node(&node.registry).map_err(refused)?;
     store_first(&prepared, (&[Scope::Cluster, Scope::Node], is_unset), &databases, || {
         // The databases come before the other parameters, so that a lower limit cannot evict keys that become protected.
         if changes_databases {
@@ -341,9 +355,11 @@ fn change_in_cluster(prepared: Prepared<'_>, is_unset: bool) -> Result<(), Refus
         let values = prepared.stored(&[Scope::Cluster, Scope::Databases], is_unset);
         if !values.is_empty() {
             let change: ForAll<'_> = &|store| prepared.change_database(store);
-            shared::commit(node, &values, change).map_err(|failure| match failure {
-                shared::Failure::Invalid(reason) => Refused::value(prepared.first(), reason),
-                shared::Failure::Uncommitted(reply) => Refused::because(prepared.first(), reply),
+            shared::commit(node, &values, change, &prepared.budget_check(is_unset)).map_err(|failure| {
+                match failure {
+                    shared::Failure::Invalid(reason) => Refused::value(prepared.first(), reason),
+                    shared::Failure::Uncommitted(reply) => Refused::because(prepared.first(), reply),
+                }
             })?;
         }
         set_password(&prepared)

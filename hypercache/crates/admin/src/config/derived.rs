@@ -1,5 +1,7 @@
 //! Keeps `cache.max_memory: auto` in step with a container limit that changes.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use hypercache_config::setting::Slot;
 use parking_lot::Mutex;
 
@@ -40,5 +42,6 @@ pub fn set_max_memory(node: &NodeState, bytes: u64) {
     if !state.is_overridden {
         live::set(node, const { Slot::of("cache.max_memory") }, bytes.cast_signed());
     }
+    node.registry.configured_limit_bytes.store(bytes, Relaxed);
     state.value = Some(bytes.to_string());
 }

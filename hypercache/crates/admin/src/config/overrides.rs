@@ -66,7 +66,7 @@ impl Overrides {
     }
 
     /// Makes other changes to the node's settings wait.
-    pub(super) fn begin_change(&self) -> Result<MutexGuard<'_, ()>, Refusal> {
+    pub(crate) fn begin_change(&self) -> Result<MutexGuard<'_, ()>, Refusal> {
         self.changing.try_lock_for(CHANGE_TIMEOUT).ok_or(Refusal::Contended)
     }
 

@@ -12,6 +12,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 
 use crate::NodeState;
+use crate::budgets::BudgetCheck;
 use crate::config::configured::words_of;
 use crate::config::known::Known;
 use crate::config::shared::{self, COMMIT_TIMEOUT, Failure, Source};
@@ -122,7 +123,8 @@ fn apply(node: &NodeState, cluster: &Cluster, difference: &mut Difference<'_>) -
         let placement = settings.extract_if(.., |key, _| PLACEMENT_KEYS.contains(&key.as_str())).collect();
         if !settings.is_empty() {
             let after = current.with_words(&settings)?;
-            let committed = shared::commit(node, &Values::new(), &|store| store.inherit(current, &after));
+            let inherit = |store: &mut config::Store| store.inherit(current, &after);
+            let committed = shared::commit(node, &Values::new(), &inherit, &BudgetCheck::default());
             committed.map_err(|failure| match failure {
                 Failure::Invalid(reason) => reason,
                 Failure::Uncommitted(reply) => reply.text.into_owned(),

@@ -17,6 +17,7 @@ use hypercache_telemetry::events::config::ConfigWarned;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeState;
+use crate::budgets::BudgetCheck;
 use crate::config::configured::Configured;
 use crate::config::databases::{self, ForAll};
 use crate::config::known::{Known, Scope};
@@ -89,7 +90,12 @@ pub(super) enum Failure {
 
 /// Commits parameters and a change to the databases, and waits until all reachable nodes have applied them. Blocks the
 /// thread.
-pub(super) fn commit(node: &NodeState, values: &Values, change: ForAll<'_>) -> Result<(), Failure> {
+pub(super) fn commit(
+    node: &NodeState,
+    values: &Values,
+    change: ForAll<'_>,
+    check: &BudgetCheck,
+) -> Result<(), Failure> {
     let cluster = node.cluster.as_ref().expect("only a member commits");
     // An entry that is proposed without a quorum may be committed long after its refusal. This one changes nothing.
     let probe = || cluster.change(Change::Govern { term: 0 }, COMMIT_TIMEOUT);
@@ -106,7 +112,8 @@ pub(super) fn commit(node: &NodeState, values: &Values, change: ForAll<'_>) -> R
             *value = value.as_ref().map(|value| overrides::seal(&node.config, (name, value)).1);
         }
         databases::add_to(&mut edit, node, &metadata, change).map_err(Failure::Invalid)?;
-        match cluster.change(Change::Configure(edit), COMMIT_TIMEOUT) {
+        let outcome = check.commit((cluster, &node.registry), Change::Configure(edit), COMMIT_TIMEOUT);
+        match outcome.map_err(Failure::Invalid)? {
             Err(ProposeError::Refused(Refused::Superseded)) if Instant::now() < deadline => {}
             Err(error) => return Err(Failure::Uncommitted(refusal(error))),
             Ok(version) => {

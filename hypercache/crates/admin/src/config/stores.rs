@@ -12,6 +12,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 
 use crate::NodeState;
+use crate::budgets::{BudgetCheck, NodeLimit};
 use crate::config::configured::words_of;
 use crate::config::overrides;
 use crate::config::record::{Record, StoreRecord};
@@ -23,13 +24,17 @@ pub(crate) enum Intent<'a> {
     Drop(&'a str),
 }
 
-/// Stores a change before `apply` makes it, so that a failing disk refuses it whole.
+/// Checks and stores a change before `apply` makes it, so that a failing disk refuses it whole.
 pub(crate) fn change<T>(
     node: &NodeState,
     intent: &Intent<'_>,
     apply: impl FnOnce() -> Result<T, Refusal>,
 ) -> Result<T, Refusal> {
     let _changing = node.overrides.begin_change()?;
+    if let Intent::Put(store) = intent {
+        let check = BudgetCheck::new(node, std::slice::from_ref(store), NodeLimit::Same);
+        check.on_this_node(&node.registry).map_err(Refusal::Invalid)?;
+    }
     overrides::store(node, |record| match intent {
         Intent::Put(store) => record.put(store),
         Intent::Drop(name) => drop(record.stores.remove(*name)),

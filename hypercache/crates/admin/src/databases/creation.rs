@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::Change;
+use hypercache_cluster::{Cluster, features};
 use hypercache_command::ReplyError;
 use hypercache_command::error::LOADING;
+use hypercache_config as config;
 use hypercache_session::hold::Hold;
+use hypercache_store::Store;
 use parking_lot::Mutex;
 
+use crate::budgets::{BudgetCheck, NodeLimit};
 use crate::shared_state::Editor;
 use crate::store::audit;
 use crate::{NodeState, background, store};
@@ -64,7 +67,7 @@ fn create_when_ready(node: &NodeState, index: usize) -> Result<bool, ReplyError>
             // The data that is being loaded may have a store at this index.
             _ if node.durability.loading.is_active() => LOADING,
             None => return create_locally(node, index),
-            Some(cluster) if cluster.has_metadata() => return create_in_cluster(cluster, index),
+            Some(cluster) if cluster.has_metadata() => return create_in_cluster(node, cluster, index),
             Some(_) => NOT_READY,
         };
         if Instant::now() >= deadline {
@@ -77,11 +80,26 @@ fn create_when_ready(node: &NodeState, index: usize) -> Result<bool, ReplyError>
 
 fn create_locally(node: &NodeState, index: usize) -> Result<bool, ReplyError> {
     let named = |index, name: &str| node.telemetry.meters().name_store(index, Some(name));
+    // A budget that it copies must not be checked while another is being set.
+    let has_budget = node.registry.get(0).is_some_and(Store::has_budget);
+    let _changing = has_budget.then(|| node.overrides.begin_change()).transpose().map_err(store::refusal)?;
     node.registry.create_database((index, index), named).map_err(store::refusal)
 }
 
-fn create_in_cluster(cluster: &Cluster, index: usize) -> Result<bool, ReplyError> {
+fn create_in_cluster(node: &NodeState, cluster: &Cluster, index: usize) -> Result<bool, ReplyError> {
     let is_new = !cluster.metadata_updates().borrow().stores.contains_key(&index);
-    cluster.change(Change::CreateDatabase { index }, TIMEOUT).map_err(store::clustered::refusal)?;
+    let max_memory = node.registry.get(0).ok_or(NOT_READY)?.rules().max_memory;
+    let name = config::database::free_name(index, |name| node.registry.find_by_name(name).is_some());
+    let check = BudgetCheck::new(
+        node,
+        &[config::Store { max_memory, ..config::Store::named(name) }],
+        NodeLimit::Same,
+    );
+    let change = |is_unlimited| Change::CreateDatabase { index, is_unlimited };
+    // `SELECT` must neither fail nor take memory from another store. 0.5.0 always copies the budget.
+    let without_budget =
+        |_| cluster.change(change(cluster.metadata().feature_level >= features::SAFE_DEFAULTS), TIMEOUT);
+    let outcome = check.commit((cluster, &node.registry), change(false), TIMEOUT);
+    outcome.unwrap_or_else(without_budget).map_err(store::clustered::refusal)?;
     Ok(is_new)
 }

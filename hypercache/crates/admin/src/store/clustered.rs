@@ -15,6 +15,7 @@ use hypercache_resp::{Args, OwnedArgs, ReplyWriter};
 use hypercache_session::Session;
 use hypercache_store::Registry;
 
+use crate::budgets::{BudgetCheck, NodeLimit};
 use crate::handler::ok;
 use crate::shared_state::{Editor, wait_until};
 use crate::store::placement::Placement;
@@ -84,8 +85,14 @@ impl Request {
         reply: &mut ReplyWriter,
     ) -> Outcome {
         let registry = Arc::clone(&cx.node.registry);
+        let changed = match &self {
+            Self::Create(store, _) => Some(store.clone()),
+            Self::Alter { after, .. } => Some(after.store().map_err(ReplyError::text)?),
+            Self::Drop(..) => None,
+        };
+        let check = BudgetCheck::new(cx.node, changed.as_slice(), NodeLimit::Same);
         background::on_thread("store", cx.call, cx.session, reply, move |_, reply| {
-            let committed = self.commit((&cluster, &registry), &editor, reply);
+            let committed = self.commit((&cluster, &registry), &check, &editor, reply);
             committed.inspect_err(|refused| audit::refused(self.name(), &refused.text, &editor))
         })
     }
@@ -102,14 +109,20 @@ impl Request {
     fn commit(
         &self,
         (cluster, registry): (&Cluster, &Arc<Registry>),
+        check: &BudgetCheck,
         editor: &Editor,
         reply: &mut ReplyWriter,
     ) -> Outcome {
-        let propose = |change| cluster.change(change, COMMIT_TIMEOUT).map_err(refusal);
+        let commit =
+            |change| check.commit((cluster, registry), change, COMMIT_TIMEOUT).map_err(ReplyError::text);
+        let propose = |change| commit(change)?.map_err(refusal);
         let name = self.name();
         match self {
             Self::Create(rules, index) => {
-                create((cluster, registry), rules, *index)?;
+                commit(creation((cluster, registry), rules, *index)?)?.map_err(|error| match error {
+                    ProposeError::Refused(Refused::StoresFull) if index.is_some() => error::STORE_INDEX_TAKEN,
+                    error => refusal(error),
+                })?;
                 audit::created(rules, editor);
                 await_replicas(cluster, registry, name);
                 let metadata = Arc::clone(&cluster.metadata_updates().borrow());
@@ -121,7 +134,10 @@ impl Request {
                 let rules = after.changes_from(before);
                 let [mut old, mut new] = [before.changes_from(after), rules.clone()].map(Vec::from_iter);
                 if let Some(placement) = placement {
-                    let groups = placement.apply((cluster, registry), name, &rules)?;
+                    // A new placement group is laid out before the change is proposed.
+                    check.on_all_nodes(cluster, registry).map_err(ReplyError::text)?;
+                    let (change, groups) = placement.prepare((cluster, registry), name, rules)?;
+                    propose(change)?;
                     for (logged, group) in [&mut old, &mut new].into_iter().zip(groups) {
                         logged.push(("replication_factor".to_owned(), group.factor().to_string()));
                         logged.push(("sharded".to_owned(), group.is_sharded().to_string()));
@@ -150,26 +166,28 @@ pub(crate) fn configure(
     let args = OwnedArgs::new(["STORE", "", name].into_iter().chain(options.iter().map(String::as_str)));
     let request = Request::parse(operation, args.view(), node)?;
     request
-        .commit((cluster, &node.registry), &Editor::of_configuration(), &mut ReplyWriter::default())
+        .commit(
+            (cluster, &node.registry),
+            &BudgetCheck::default(),
+            &Editor::of_configuration(),
+            &mut ReplyWriter::default(),
+        )
         .map(drop)
 }
 
-/// Commits a new store at `index`, or else above the numbered databases.
-fn create(
+/// The change that creates a store at `index`, or else above the numbered databases.
+fn creation(
     (cluster, registry): (&Cluster, &Registry),
     store: &config::Store,
     index: Option<usize>,
-) -> Result<(), ReplyError> {
+) -> Result<Change, ReplyError> {
     // The level rises shortly after the last node is upgraded, and a node that has just started does not know it yet.
     let is_supported = || cluster.metadata().feature_level >= features::SAFE_DEFAULTS;
     if !wait_until(Instant::now() + COMMIT_TIMEOUT, is_supported) {
         return Err(if cluster.has_metadata() { OUTDATED } else { refusal(Refused::NotFormed.into()) });
     }
     let indexes = index.map_or(registry.database_count()..config::STORES_MAX, |index| index..index + 1);
-    match cluster.change(Change::CreateStore { rules: Rules::of(store), indexes }, COMMIT_TIMEOUT) {
-        Err(ProposeError::Refused(Refused::StoresFull)) if index.is_some() => Err(error::STORE_INDEX_TAKEN),
-        outcome => outcome.map(drop).map_err(refusal),
-    }
+    Ok(Change::CreateStore { rules: Rules::of(store), indexes })
 }
 
 /// `SWAPDB` of two numbered databases. Replies once every reachable node has swapped them.
@@ -212,6 +230,7 @@ pub fn refusal(refused: ProposeError) -> ReplyError {
         ProposeError::NoLeader | ProposeError::Refused(Refused::Unserved) => {
             ReplyError::with_prefix("CLUSTERDOWN", refused.to_string())
         }
+        ProposeError::Refused(Refused::Overtaken) => ReplyError::with_prefix("TRYAGAIN", refused.to_string()),
         ProposeError::Refused(Refused::StoreExists) => error::STORE_EXISTS,
         ProposeError::Refused(Refused::NoStore) => error::UNKNOWN_STORE,
         ProposeError::Refused(Refused::StoresFull) => error::NO_STORE_LEFT,

@@ -49,15 +49,15 @@ impl Placement {
         })
     }
 
-    /// Starts, changes or cancels the resharding of a store, and changes its other `rules` in the same Raft entry. An
-    /// option that is absent keeps the store's present value. Returns the present and the requested group. Blocks the
+    /// The change that starts, changes or cancels the resharding of a store, and changes its other `rules`. An option
+    /// that is absent keeps the store's present value. Also returns the present and the requested group. Blocks the
     /// thread.
-    pub(super) fn apply(
+    pub(super) fn prepare(
         &self,
         (cluster, registry): (&Cluster, &Arc<Registry>),
         name: &str,
-        rules: &BTreeMap<String, String>,
-    ) -> Result<[PlacementGroup; 2], ReplyError> {
+        rules: BTreeMap<String, String>,
+    ) -> Result<(Change, [PlacementGroup; 2]), ReplyError> {
         if !cluster.has_metadata() {
             return Err(refusal(Refused::NotFormed.into()));
         }
@@ -87,8 +87,6 @@ impl Placement {
             }
         }
         let rate = self.rate.or(running.map(|running| running.rate)).unwrap_or(DEFAULT_RATE);
-        let change =
-            Change::Reshard { name: name.to_owned(), factor, is_sharded, rate, rules: rules.clone() };
-        cluster.change(change, COMMIT_TIMEOUT).map(|_| [source, target]).map_err(refusal)
+        Ok((Change::Reshard { name: name.to_owned(), factor, is_sharded, rate, rules }, [source, target]))
     }
 }

@@ -42,6 +42,9 @@ pub struct Estimate<'a> {
     pub survey: &'a Survey,
     /// What the tables add to each key beyond `SLOT_BYTES`, by the store's index in the dataset.
     table_bytes: BTreeMap<usize, f64>,
+    /// The bytes of the keys that cannot be evicted, and of all keys, by the target's index. It has only the stores
+    /// in which that depends on the key.
+    fixed: BTreeMap<usize, (u64, u64)>,
 }
 
 type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
@@ -64,7 +67,7 @@ fn contains<'a>(indexes: impl IntoIterator<Item = &'a StoredIndex>, index: &Stor
 impl<'a> Estimate<'a> {
     /// Estimates from the survey alone, for keys that cannot be read in advance. Omits search indexes and sessions.
     pub fn of_keys(plan: &'a Plan, survey: &'a Survey) -> Self {
-        let mut estimate = Self { plan, survey, table_bytes: BTreeMap::new() };
+        let mut estimate = Self { plan, survey, table_bytes: BTreeMap::new(), fixed: BTreeMap::new() };
         estimate.stores().for_each(|(source, store)| estimate.add_tables(source, store, None));
         estimate
     }
@@ -76,8 +79,10 @@ impl<'a> Estimate<'a> {
         target: &Inventory,
         selection: &Selection<'_>,
     ) -> Result<Self, String> {
-        let mut estimate = Self { plan, survey, table_bytes: BTreeMap::new() };
+        let mut estimate = Self { plan, survey, table_bytes: BTreeMap::new(), fixed: BTreeMap::new() };
         let mut samples = BTreeMap::new();
+        let mut reports = target.nodes.values().flat_map(|node| node.stores.values());
+        let has_budgets = plan.stores().any(|it| it.max_memory > 0) || reports.any(|it| it.max_memory > 0);
         for (source, store) in estimate.stores() {
             let index = plan.destination(source.index)?;
             let kept = target.catalog.stores.iter().filter(|it| selection.keeps_indexes && it.index == index);
@@ -93,13 +98,23 @@ impl<'a> Estimate<'a> {
             estimate.add_tables(source, store, measured);
             indexes.retain(|index| measured.is_none() || !contains(&source.indexes, index));
             let sample = Sampled::new(&indexes, is_session_store && measured.is_none());
+            if store.max_memory == 0 && store.evicts_only_some() && has_budgets {
+                estimate.fixed.insert(index, (0, 0));
+            }
             samples.extend(sample.map(|sample| (source.index, sample)));
         }
-        if !samples.is_empty() {
+        if !samples.is_empty() || !estimate.fixed.is_empty() {
             dataset.scan(&mut |store, key| {
                 let is_selected = selection.keys.is_none_or(|selects| selects(key.name));
                 if let Some(sample) = samples.get_mut(&store).filter(|_| is_selected) {
                     sample.add(&key, target.catalog.time);
+                }
+                if let Some(index) = plan.destinations.get(&store).filter(|_| is_selected)
+                    && let Some((fixed, all)) = estimate.fixed.get_mut(index)
+                {
+                    *fixed +=
+                        key.bytes * u64::from(!plan.store(*index).evicts(key.name, key.deadline.is_some()));
+                    *all += key.bytes;
                 }
                 Ok(())
             })?;
@@ -108,6 +123,13 @@ impl<'a> Estimate<'a> {
             *estimate.table_bytes.entry(source).or_default() += sample.bytes_per_key();
         }
         Ok(estimate)
+    }
+
+    /// The share of a destination's new data that it cannot evict. Keys that were not read count as such, if any can.
+    pub fn fixed_share(&self, index: usize) -> f64 {
+        let store = self.plan.store(index);
+        let unread = f64::from(store.eviction == Eviction::None || store.evicts_only_some());
+        self.fixed.get(&index).map_or(unread, |(fixed, all)| *fixed as f64 / (*all).max(1) as f64)
     }
 
     /// The stores that have keys, each with its destination.

@@ -179,6 +179,13 @@ impl Plan {
             self.warnings.push(format!("store {name} gets replication factor {factor} instead of {wanted}"));
             store.replication_factor = factor;
         }
+        let copies_budget =
+            database::is_numbered(index, &store.name) && store.max_memory == default.max_memory;
+        self.stores.insert(index, store.clone());
+        if copies_budget && self.check_budgets(target, &|_| false).is_err() {
+            // `SELECT` does the same.
+            store.max_memory = 0;
+        }
         self.new_stores.push(StoreInfo::of(0, index, &store));
         self.stores.insert(index, store);
         self.destinations.insert(source.index, index);

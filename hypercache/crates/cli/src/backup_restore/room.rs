@@ -1,15 +1,16 @@
 //! Applies `memory_policy::fit` to each limit of the target of a restore, a merge or a migration, before anything is
 //! changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache_base::memory_policy::fit;
 use hypercache_base::memory_policy::fit::{Demand, Fit, Load, Loading, Measured, SMALL_BATCH_BYTES};
+use hypercache_base::memory_policy::{Commitment, fit};
 use hypercache_config::units::Size;
 use hypercache_config::{Eviction, Store, ValueCompression};
-use hypercache_persistence_files::backup::inventory::{Inventory, NodeReport};
+use hypercache_persistence_files::backup::inventory::{Inventory, NodeReport, StoreReport};
 
 use crate::backup_restore::estimate::{Bound, Estimate, Sizes};
+use crate::backup_restore::plan::Plan;
 
 /// What a successful check has found.
 #[derive(Debug)]
@@ -51,6 +52,40 @@ impl Room {
 /// The bytes that each node receives of each store, replicas included, by the target's index.
 type Shares<'a> = BTreeMap<&'a str, BTreeMap<usize, u64>>;
 
+/// Whether the present keys of the store at an index stay.
+type Stays<'a> = &'a dyn Fn(usize) -> bool;
+
+/// The report has the budgets of the stores that a partial inventory leaves out.
+fn budget_of(stores: &BTreeMap<usize, Store>, index: usize, report: &StoreReport) -> u64 {
+    stores.get(&index).map_or(report.max_memory, |store| store.max_memory)
+}
+
+/// What a node is committed to with these stores, before it receives any key.
+fn commitment(node: &NodeReport, stores: &BTreeMap<usize, Store>, stays: Stays<'_>) -> Commitment {
+    let claim = |&index: &usize| {
+        let (held, evicts) =
+            (node.store(index), stores.get(&index).is_none_or(|it| it.eviction != Eviction::None));
+        let fixed = if evicts { held.fixed_bytes } else { held.used_bytes };
+        (budget_of(stores, index, &held), if stays(index) { fixed } else { 0 })
+    };
+    let indexes = BTreeSet::from_iter(stores.keys().chain(node.stores.keys()));
+    Commitment::new(node.max_memory, node.memory_limit, &Vec::from_iter(indexes.into_iter().map(claim)))
+}
+
+impl Plan {
+    /// Checks the planned budgets, as the target will.
+    pub(super) fn check_budgets(&self, target: &Inventory, stays: Stays<'_>) -> Result<(), String> {
+        let present =
+            target.catalog.stores.iter().filter_map(|it| Some((it.index, it.parse().ok()?))).collect();
+        target.nodes.iter().try_for_each(|(name, node)| {
+            let checked = commitment(node, &self.stores, stays).check(commitment(node, &present, stays));
+            checked.map_err(|reason| {
+                format!("on {name}, {reason}. A store that you create first keeps its own MAXMEMORY")
+            })
+        })
+    }
+}
+
 impl Estimate<'_> {
     /// Checks that the whole dataset fits in place of the target's keys, compressed if necessary.
     pub fn check_replacement(&self, target: &Inventory, loading: Loading) -> Result<Room, String> {
@@ -85,35 +120,64 @@ impl Estimate<'_> {
         loading: Loading,
     ) -> Result<Room, String> {
         let mut room = Room { fit: Fit::Ample, needs_compression: false, reserved: BTreeMap::new() };
+        let stays = |index| loading == Loading::Merge || self.plan.only.is_some_and(|only| only != index);
+        self.plan.check_budgets(target, &stays)?;
         let mut least = self.shares(least, target)?;
-        let data = |least_bytes, most_bytes, held_bytes| Demand::Data {
+        // The data that is replaced may already exceed a limit. The data that stays counts like new data.
+        let data = |[least, most]: [u64; 2], staying: u64, held_bytes| Demand::Data {
             loading,
-            least_bytes,
-            most_bytes,
-            held_bytes,
+            least_bytes: least + staying,
+            most_bytes: most + staying,
+            held_bytes: if loading == Loading::Merge { 0 } else { held_bytes },
         };
         for (node, most) in self.shares(most, target)? {
             let least = least.remove(node).unwrap_or_default();
             // A node that is down has no report, so only the limits of the stores apply to it.
             let report = target.nodes.get(node).cloned().unwrap_or_default();
+            let Commitment { budgets, shared_fixed_bytes, .. } =
+                commitment(&report, &self.plan.stores, &stays);
             for (&index, &bytes) in &most {
-                let store = self.plan.store(index);
-                let demand =
-                    data(least.get(&index).copied().unwrap_or(0), bytes, report.store(index).used_bytes);
-                room.check(node, demand, &format!("max_memory of store {}", store.name), store.max_memory)?;
+                let (store, held) = (self.plan.store(index), report.store(index).used_bytes);
+                let sizes = [least.get(&index).copied().unwrap_or(0), bytes];
+                let demand = data(sizes, if stays(index) { held } else { 0 }, held);
+                let limit = budgets.limit_of(store.max_memory);
+                let setting = if limit < store.max_memory { "the scaled-down budget" } else { "max_memory" };
+                room.check(node, demand, &format!("{setting} of store {}", store.name), limit)?;
                 let reserved = room.reserved.entry(index).or_default();
                 *reserved = bytes.max(*reserved);
             }
-            let added = most.values().sum();
-            let held = match loading {
-                Loading::Merge => report.used_bytes(),
-                Loading::Restore | Loading::Migration => report.process.map_or(0, |it| it.held_bytes),
-            };
-            room.check(node, data(least.values().sum(), added, held), "cache.max_memory", report.max_memory)?;
-            let load = self.load(&report, added, target.nodes.len() > 1, loading);
+            let fixed = [&least, &most].map(|sizes| self.shared_fixed_bytes(sizes));
+            if budgets.reserved_bytes > 0 && fixed[1] > 0 {
+                let held = commitment(&report, &self.plan.stores, &|_| true).shared_fixed_bytes;
+                let setting = "the shared memory, which the stores' budgets leave,";
+                room.check(
+                    node,
+                    data(fixed, shared_fixed_bytes, held),
+                    setting,
+                    budgets.shared_bytes().max(1),
+                )?;
+            }
+            let kept = report.stores.iter().filter(|(index, _)| stays(**index));
+            let mut staying: u64 = kept.clone().map(|(_, it)| it.used_bytes).sum();
+            if most.keys().all(|index| self.plan.store(*index).max_memory > 0) {
+                // The stores without a budget give back what they have borrowed.
+                let sharing = kept.filter(|(index, it)| budget_of(&self.plan.stores, **index, it) == 0);
+                let shared: u64 = sharing.map(|(_, it)| it.used_bytes).sum();
+                staying -= shared.saturating_sub(budgets.shared_bytes().max(shared_fixed_bytes));
+            }
+            let (added, held) = (most.values().sum(), report.process.map_or(0, |it| it.held_bytes));
+            let demand = data([least.values().sum(), added], staying, held);
+            room.check(node, demand, "cache.max_memory", report.max_memory)?;
+            let load = self.load(&report, (added, staying), target.nodes.len() > 1, loading);
             room.check(node, Demand::Running(load), "node.memory_limit", report.memory_limit)?;
         }
         Ok(room)
+    }
+
+    /// The part of a node's new data that goes to stores without a budget, and cannot be evicted there.
+    fn shared_fixed_bytes(&self, sizes: &BTreeMap<usize, u64>) -> u64 {
+        let shared = sizes.iter().filter(|(index, _)| self.plan.store(**index).max_memory == 0);
+        shared.map(|(index, bytes)| (*bytes as f64 * self.fixed_share(*index)) as u64).sum()
     }
 
     fn shares<'t>(&self, sizes: &Sizes, target: &'t Inventory) -> Result<Shares<'t>, String> {
@@ -129,12 +193,18 @@ impl Estimate<'_> {
         Ok(shares)
     }
 
-    fn load(&self, node: &NodeReport, added_bytes: u64, is_clustered: bool, loading: Loading) -> Load {
+    fn load(
+        &self,
+        node: &NodeReport,
+        (added_bytes, staying_bytes): (u64, u64),
+        is_clustered: bool,
+        loading: Loading,
+    ) -> Load {
         // A node can hold as much data as the archive's fullest node did, if its memory limit is no lower.
         let source = self.survey.contents.fullest_node.filter(|it| it.limit_bytes <= node.memory_limit);
         Load {
             loading,
-            data_bytes: added_bytes + if loading == Loading::Merge { node.used_bytes() } else { 0 },
+            data_bytes: added_bytes + staying_bytes,
             small_bytes: (added_bytes as f64 * self.survey.share_of_small_keys()) as u64,
             request_bytes: self.survey.request_bytes,
             encoded_bytes: self.survey.encoded_bytes,

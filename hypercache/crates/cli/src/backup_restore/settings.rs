@@ -150,7 +150,10 @@ pub(super) fn checked<T>(
         .retain(|name, value| !OF_ACCESS.contains(&name.as_str()) && present.get(name) != Some(&*value));
     let Some(text) = settings.parameters.get(MAX_MEMORY) else { return Ok((check(target)?, settings)) };
     let limit @ Size(bytes) = text.parse()?;
-    if target.nodes.values().all(|node| [0, bytes].contains(&node.max_memory)) {
+    let budgets: u64 = target.catalog.stores.iter().filter_map(|it| Some(it.parse().ok()?.max_memory)).sum();
+    if !(1..budgets).contains(&bytes)
+        && target.nodes.values().all(|node| [0, bytes].contains(&node.max_memory))
+    {
         let mut limited = target.clone();
         limited.nodes.values_mut().for_each(|node| node.max_memory = bytes);
         if let Ok(checked) = check(&limited) {

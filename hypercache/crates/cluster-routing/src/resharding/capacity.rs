@@ -34,6 +34,26 @@ pub(super) struct Usage {
     free: Option<u64>,
     /// For each store that was asked for, its size in each slot range.
     stores: Vec<Vec<u64>>,
+    /// For each of them, the bytes that cannot be evicted.
+    #[serde(default)]
+    fixed: Vec<u64>,
+    /// The shared memory that the other stores leave them; none without budgets.
+    #[serde(default)]
+    shared: Option<u64>,
+}
+
+impl Usage {
+    fn check(&self, (bytes, fixed): (u64, u64)) -> Result<(), String> {
+        match (self.free, self.shared) {
+            (Some(free), _) if bytes > free => {
+                Err(format!("needs {bytes} more bytes during the migration, and can spare {free}"))
+            }
+            (_, Some(shared)) if fixed > shared.max(self.fixed.iter().sum()) => Err(format!(
+                "would hold {fixed} bytes that cannot be evicted, but has {shared} bytes of shared memory for them"
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Asks a node for its `Usage` of the stores with these IDs.
@@ -81,7 +101,11 @@ impl Query for UsageOf {
             ranges(registry).map(|range| registry.shared(*id).map_or(0, |store| size(store, range))).collect()
         };
         let free = of_data.into_iter().chain(of_process).min();
-        Ok(Usage { free, stores: self.0.iter().map(sizes).collect() })
+        let fixed = self.0.iter().map(|id| registry.shared(*id).map_or(0, Store::fixed_bytes)).collect();
+        let others = registry.named().filter(|it| !it.has_budget() && !self.0.contains(&it.shared_as()));
+        let shared = Some(registry.budgets()).filter(|it| it.reserved_bytes > 0);
+        let shared = shared.map(|it| it.shared_bytes().saturating_sub(others.map(Store::fixed_bytes).sum()));
+        Ok(Usage { free, stores: self.0.iter().map(sizes).collect(), fixed, shared })
     }
 
     fn body(&self) -> Result<Bytes, String> {
@@ -119,7 +143,8 @@ pub async fn check(
         Some(partitions) => partitions.iter().map(|partition| partition.replicas.clone()).collect(),
         None => placement::first(map, target, registry.partitions()),
     };
-    let mut added = BTreeMap::<NodeId, u64>::new();
+    // For each node, the bytes that it gets, and those of them that need shared memory.
+    let mut added = BTreeMap::<NodeId, (u64, u64)>::new();
     for (position, store) in indexes.iter().enumerate() {
         let sizes = || usages.values().filter_map(|usage| usage.stores.get(position));
         let mut held = BTreeMap::<NodeId, u64>::new();
@@ -132,6 +157,9 @@ pub async fn check(
         let limit = max_memory.filter(|_| store.index() == index).unwrap_or_else(|| store.limit_bytes());
         // A store that evicts can be slightly above its limit already.
         let allowed = sizes().map(|sizes| sizes.iter().sum::<u64>()).fold(limit, u64::max);
+        let fixed: u64 = usages.values().filter_map(|usage| usage.fixed.get(position)).sum();
+        let all: u64 = sizes().flatten().sum();
+        let fixed_share = if limit == 0 { fixed as f64 / all.max(1) as f64 } else { 0.0 };
         for (node, bytes) in held {
             if limit != 0 && bytes > allowed {
                 let (name, node, limit) = (store.name(), map.name_of(node), Size(limit));
@@ -139,16 +167,14 @@ pub async fn check(
                     "the data would not fit: {node} would hold {bytes} bytes of store {name}, whose max_memory is {limit}"
                 ));
             }
-            *added.entry(node).or_default() += bytes;
+            // A budget that the same command removes becomes shared memory.
+            let fixed = ((bytes as f64 * fixed_share) as u64).saturating_sub(store.limit_bytes());
+            let sums = added.entry(node).or_default();
+            *sums = (sums.0 + bytes, sums.1 + fixed);
         }
     }
-    for (node, bytes) in added {
-        if let Some(free) = usages.get(&node).and_then(|usage| usage.free).filter(|free| bytes > *free) {
-            let node = map.name_of(node);
-            return Err(format!(
-                "the data would not fit: {node} needs {bytes} more bytes during the migration, and can spare {free}"
-            ));
-        }
-    }
-    Ok(())
+    added.into_iter().try_for_each(|(node, bytes)| {
+        let checked = usages.get(&node).map_or(Ok(()), |usage| usage.check(bytes));
+        checked.map_err(|reason| format!("the data would not fit: {} {reason}", map.name_of(node)))
+    })
 }

@@ -217,11 +217,18 @@ pub enum Change {
         members: BTreeSet<NodeId>,
     },
     /// Creates a numbered database, unless its index has a store.
-    CreateDatabase { index: usize },
+    CreateDatabase {
+        index: usize,
+        /// Whether it gets no budget instead of the default store's. It needs `features::SAFE_DEFAULTS`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_unlimited: bool,
+    },
     /// Exchanges the keys of two numbered databases.
     SwapDatabases { left: usize, right: usize },
     /// Changes the search indexes of a store.
     EditIndexes { store: String, edit: index::Edit },
+    /// A change that was checked against this version of the metadata. It needs `features::SAFE_DEFAULTS`.
+    IfUnchanged { version: u64, change: Box<Self> },
 }
 
 /// The kind of change, for log lines.
@@ -259,6 +266,7 @@ impl fmt::Display for Proposal {
             Change::CreateDatabase { .. } => "create database",
             Change::SwapDatabases { .. } => "swap databases",
             Change::EditIndexes { .. } => "edit indexes",
+            Change::IfUnchanged { .. } => "change budgets",
         })
     }
 }
@@ -284,6 +292,8 @@ pub enum Refused {
     /// A newer grantor or a concurrent change has made the proposal obsolete.
     #[error("the Raft leader has changed")]
     Superseded,
+    #[error("the cluster was changed concurrently; try again")]
+    Overtaken,
     #[error("unknown partition {0}")]
     NoPartition(PartitionId),
     #[error("partition {0} was changed concurrently")]

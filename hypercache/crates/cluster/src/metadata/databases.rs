@@ -7,7 +7,7 @@ use crate::stores::Rules;
 
 impl ClusterMetadata {
     /// Creates a database with the default store's settings, unless its index already has a store.
-    pub(super) fn create_database(&mut self, index: usize) -> Result<(), Refused> {
+    pub(super) fn create_database(&mut self, index: usize, is_unlimited: bool) -> Result<(), Refused> {
         if index >= STORES_MAX {
             return Err(Refused::StoresFull);
         }
@@ -20,7 +20,9 @@ impl ClusterMetadata {
         if resharding.is_some() && self.stores.len() + 2 > STORES_MAX {
             return Err(Refused::NoShadowSlot);
         }
-        self.stores.insert(index, Rules { name, rules: default.rules.clone() });
+        let mut store = Rules { name, rules: default.rules.clone() };
+        store.set(is_unlimited.then(|| ("max_memory".to_owned(), "0".to_owned())));
+        self.stores.insert(index, store);
         self.numbers.insert(index, self.next_number());
         if let Some(resharding) = resharding {
             self.add_shadow(resharding, index);

@@ -66,4 +66,21 @@ impl Store {
     pub fn named(name: String) -> Self {
         Self { name, ..Self::default() }
     }
+
+    /// Whether the settings allow the eviction of a key.
+    pub fn evicts(&self, key: &[u8], has_ttl: bool) -> bool {
+        use Eviction::{Lfu, Lru, Random, Session};
+        (matches!(self.eviction, Lru | Lfu | Random | Session) || has_ttl && self.eviction != Eviction::None)
+            && !self.no_evict_prefixes.covers(key)
+    }
+
+    /// Whether eviction depends on a key's name or TTL.
+    pub fn evicts_only_some(&self) -> bool {
+        self.eviction != Eviction::None && (!self.no_evict_prefixes.is_empty() || !self.evicts(b"", false))
+    }
+
+    /// Whether both stores have the same policy and protected prefixes.
+    pub fn evicts_like(&self, other: &Self) -> bool {
+        self.eviction == other.eviction && self.no_evict_prefixes == other.no_evict_prefixes
+    }
 }

@@ -153,20 +153,7 @@ pub(super) struct Trends {
 
 /// The share of a store's memory that eviction cannot free.
 fn fixed_share(store: &Store) -> f64 {
-    let (census, protected) = (store.census(), store.keyspace().protected());
-    let (keys, expiring) =
-        (census.keys.saturating_sub(protected.keys), census.expiring.saturating_sub(protected.expiring));
-    let of_unprotected = match (store.evicts(), store.policy().is_some_and(|policy| policy.expiring_only)) {
-        (false, _) => 1.0,
-        (true, true) => keys.saturating_sub(expiring) as f64 / keys.max(1) as f64,
-        (true, false) => 0.0,
-    };
-    let protected = (protected.bytes as f64 / census.bytes.max(1) as f64).min(1.0);
-    protected + (1.0 - protected) * of_unprotected
-}
-
-fn fixed_bytes(store: &Store) -> f64 {
-    store.census().total_bytes() as f64 * fixed_share(store)
+    (store.fixed_bytes() as f64 / store.census().total_bytes().max(1) as f64).min(1.0)
 }
 
 /// The bytes that compression saves in a store.
@@ -175,14 +162,16 @@ fn saved_bytes(store: &Store) -> f64 {
     stats.plain_bytes.saturating_sub(stats.bytes) as f64
 }
 
-fn room(store: &Store, registry: &Registry, all_fixed: f64) -> Option<Room> {
-    let limits = [
-        (store.limit_bytes() as f64, fixed_bytes(store)),
-        (registry.limit_bytes() as f64, all_fixed),
-        (memory_policy::HIGH.of(registry.pressure.limit().bytes) as f64, all_fixed),
-    ];
-    let limits = limits.into_iter().filter(|(limit, _)| *limit > 0.0);
-    let (limit, used) = limits.min_by(|left, right| (left.0 - left.1).total_cmp(&(right.0 - right.1)))?;
+fn room(store: &Store, registry: &Registry, shared_fixed: u64) -> Option<Room> {
+    let (limit, used) = match registry.shared_limit_bytes() {
+        _ if store.has_budget() => (store.limit_bytes(), store.fixed_bytes()),
+        u64::MAX => {
+            let limits = [registry.limit_bytes(), memory_policy::HIGH.of(registry.pressure.limit().bytes)];
+            (limits.into_iter().filter(|limit| *limit > 0).min()?, shared_fixed)
+        }
+        shared => (shared, shared_fixed),
+    };
+    let (limit, used) = (limit as f64, used as f64);
     let (keyspace, now) = (store.keyspace(), unix_millis());
     let ttl = |shard| {
         keyspace.mean_deadline(shard).saturating_sub(now) as f64 * keyspace.census_of(shard).expiring as f64
@@ -203,7 +192,7 @@ impl Trends {
     pub(super) fn update(&mut self, diagnoser: &Diagnoser) -> Vec<Outlook> {
         let seconds = self.began.get_or_insert_with(Instant::now).elapsed().as_secs_f64();
         let (registry, disk) = (&diagnoser.sources.registry, *diagnoser.sources.recording.disk.lock());
-        let (all_fixed, mut outlooks) = (diagnoser.stores().map(fixed_bytes).sum(), Vec::new());
+        let (shared_fixed, mut outlooks) = (registry.shared_fixed_bytes(), Vec::new());
         self.stores.retain(|name, _| registry.find_by_name(name).is_some());
         for store in diagnoser.stores() {
             let (census, track) = (store.census(), self.stores.entry(store.name()).or_default());
@@ -217,7 +206,7 @@ impl Trends {
             let expiring = 2.0 * expiring as f64 - keys as f64;
             let [stored, saved] = [census.bytes as f64, saved_bytes(store)].map(|it| it * fixed_share(store));
             track.add(Point { seconds, bytes: stored + saved, saved, expiring });
-            let outlook = room(store, registry, all_fixed).and_then(|room| track.outlook(room));
+            let outlook = room(store, registry, shared_fixed).and_then(|room| track.outlook(room));
             outlooks.extend(outlook.map(|outlook| Outlook { store: Some(store.name()), ..outlook }));
         }
         match disk {

@@ -13,7 +13,7 @@ use crate::changes::Change;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::rules::past::Past;
-use crate::rules::{Culprit, Finding, Nodes, incidents, newcomers, queues};
+use crate::rules::{Culprit, Finding, Nodes, incidents, newcomers, queues, rivals};
 
 #[cfg(test)]
 mod tests;
@@ -118,7 +118,7 @@ pub(super) fn precedes(change: &Change, finding: &Finding, now: UnixMillis) -> b
 /// Whether a store had enough memory after a change, until a pattern began to fill it.
 fn was_filled_later(change: &Change, finding: &Finding, nodes: &Nodes, patterns: &[Pattern]) -> bool {
     let store = finding.culprit.store().filter(|_| MEMORY.contains(&finding.kind));
-    let filler = store.and_then(|store| incidents::filler(store, patterns, &Past::of(nodes)));
+    let filler = store.and_then(|store| incidents::filler(&rivals(nodes, store), patterns, &Past::of(nodes)));
     filler.and_then(|it| it.since).is_some_and(|since| since > change.time)
 }
 

@@ -20,7 +20,7 @@ use crate::rules::newcomers::ESTABLISHED_SECONDS;
 use crate::rules::past::Past;
 use crate::rules::patterns::written_by;
 use crate::rules::shifts::listed;
-use crate::rules::{Culprit, Finding, Nodes, queues};
+use crate::rules::{Culprit, Finding, Nodes, queues, rivals};
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -81,9 +81,13 @@ pub(super) struct Filler<'a> {
     pub since: Option<UnixMillis>,
 }
 
-/// The pattern that has gained the largest share of a store, or else the largest pattern.
-pub(super) fn filler<'a>(store: &str, patterns: &'a [Pattern], past: &Past) -> Option<Filler<'a>> {
-    let patterns = patterns.iter().filter(|it| it.store == store);
+/// The pattern that has gained the largest share of the memory of these stores, or else the largest pattern.
+pub(super) fn filler<'a>(
+    stores: &BTreeSet<String>,
+    patterns: &'a [Pattern],
+    past: &Past,
+) -> Option<Filler<'a>> {
+    let patterns = patterns.iter().filter(|it| stores.contains(&it.store));
     let memory = |it: &Pattern| it.figures.uncompressed_memory().value;
     let total = patterns.clone().map(memory).sum::<f64>().max(1.0);
     let oldest = patterns.clone().map(|it| it.seconds).fold(0.0, f64::max);
@@ -91,7 +95,8 @@ pub(super) fn filler<'a>(store: &str, patterns: &'a [Pattern], past: &Past) -> O
         let (now, profile) = (memory(pattern), &pattern.profile);
         let recorded = past.baselines.iter().map(|(_, totals)| {
             let then = pattern.rate_in(totals, Measure::Memory).most;
-            let all = totals.bounds((Measure::Memory, Dimension::Store), store).least;
+            let all: f64 =
+                stores.iter().map(|it| totals.bounds((Measure::Memory, Dimension::Store), it).least).sum();
             let is_known = all > 0.0 && totals.names((Measure::Memory, Dimension::Pattern)).next().is_some();
             if is_known { ((now - then) / total).min(now / total - then / all) } else { 0.0 }
         });
@@ -118,13 +123,14 @@ pub(crate) fn join(
     nodes: &Nodes,
     patterns: &[Pattern],
 ) {
-    let stores: BTreeSet<_> = found.iter().filter_map(|it| short_store(it, nodes, patterns)).collect();
-    if !stores.is_empty() {
+    let short = |it: &Finding| short_store(it, nodes, patterns).map(|store| rivals(nodes, &store));
+    let groups: BTreeSet<_> = found.iter().filter_map(short).collect();
+    if !groups.is_empty() {
         let past = Past::of(nodes);
-        for store in stores {
-            let is_harm = |it: &mut Finding| short_store(it, nodes, patterns).as_ref() == Some(&store);
-            let harms = found.extract_if(.., is_harm).collect();
-            let incident = Shortage { store: &store, patterns, past: &past }.incident(harms, found, notices);
+        for stores in groups {
+            let harms = found.extract_if(.., |it| short(it).as_ref() == Some(&stores)).collect();
+            let incident =
+                Shortage { stores: &stores, patterns, past: &past }.incident(harms, found, notices);
             found.extend(incident);
         }
     }
@@ -165,10 +171,11 @@ fn short_store(finding: &Finding, nodes: &Nodes, patterns: &[Pattern]) -> Option
     }
     if finding.kind == Kind::MemoryPressure {
         let (_, node) = nodes.iter().find(|(name, _)| *name == finding.culprit.text())?;
-        let largest = node.stores.iter().max_by_key(|it| it.used_bytes)?;
         // With little data, the memory has gone to clients or to fragmentation.
+        let large = node.stores.iter().filter(|it| it.used_bytes >= 16 << 20);
+        let largest = large.max_by_key(|it| (it.is_sharing, it.used_bytes))?;
         let is_data = node.fragmented_bytes.is_none() && node.vitals.laggards.is_empty();
-        return (is_data && largest.used_bytes >= 16 << 20).then(|| largest.name.clone());
+        return is_data.then(|| largest.name.clone());
     }
     if finding.kind == Kind::PoorHitRatio || finding.measure == Some(Measure::Misses) {
         let pattern = finding.keys(patterns)?;
@@ -177,9 +184,9 @@ fn short_store(finding: &Finding, nodes: &Nodes, patterns: &[Pattern]) -> Option
     finding.culprit.store().filter(|_| SHORTAGES.contains(&finding.kind)).map(str::to_owned)
 }
 
-/// A store that lacks memory.
+/// A store that lacks memory, with its rivals.
 struct Shortage<'a> {
-    store: &'a str,
+    stores: &'a BTreeSet<String>,
     patterns: &'a [Pattern],
     past: &'a Past,
 }
@@ -193,7 +200,9 @@ impl Shortage<'_> {
         notices: &mut Vec<Finding>,
     ) -> Vec<Finding> {
         let is_lowered = |it: &&mut Finding| {
-            it.operator().is_some() && SHORTAGES.contains(&it.kind) && it.culprit.store() == Some(self.store)
+            it.operator().is_some()
+                && SHORTAGES.contains(&it.kind)
+                && it.culprit.store().is_some_and(|it| self.stores.contains(it))
         };
         // A lowered limit also explains the harms that take longer to show.
         if let Some(root) = found.iter_mut().find(is_lowered) {
@@ -202,7 +211,7 @@ impl Shortage<'_> {
                 return harms;
             }
         }
-        let filler = filler(self.store, self.patterns, self.past);
+        let filler = filler(self.stores, self.patterns, self.past);
         let is_filler = |it: &Finding| {
             let pattern = listed(&it.culprit, self.patterns);
             pattern.zip(filler.as_ref()).is_some_and(|(it, filler)| std::ptr::eq(it, filler.pattern))
@@ -222,7 +231,7 @@ impl Shortage<'_> {
                     || it.kind == Kind::BigValue && filler.has_grown;
                 let is_its = is_filler(it)
                     || queues::explains(it, &growth)
-                    || it.culprit == Culprit::Store(self.store.to_owned());
+                    || it.culprit == Culprit::Store(filler.pattern.store.clone());
                 grows && is_its && (filler.has_grown || filler.share >= SHARE_MIN / 2.0)
             };
             let mut causes: Vec<_> = found
@@ -246,7 +255,7 @@ impl Shortage<'_> {
     /// writer is not to blame.
     fn displaces(&self, filler: &Filler<'_>, harm: &Finding) -> bool {
         let misses = |it: &Pattern| it.rates[Figure::MissesEvicted];
-        let all: f64 = self.patterns.iter().filter(|it| it.store == self.store).map(misses).sum();
+        let all: f64 = self.patterns.iter().filter(|it| self.stores.contains(&it.store)).map(misses).sum();
         let has_larger_values = filler.pattern.profile.size_shift.is_some();
         SHORTAGES[..3].contains(&harm.kind) || has_larger_values || misses(filler.pattern) < all / 2.0
     }
@@ -261,16 +270,18 @@ impl Shortage<'_> {
             || changed_writer(pattern, self.past.since(since), self.past),
             |it| it.actor.clone(),
         );
+        let is_alone =
+            self.patterns.iter().all(|it| it.store == pattern.store || !self.stores.contains(&it.store));
+        let taken =
+            format!("{} of the {}", share(filler.share), if is_alone { "store" } else { "shared memory" });
         let claim = match specific {
             Some(cause) => {
                 cause.own_claim().split(", which").next().unwrap_or_default().replace("@culprit", "@keys")
             }
-            None if filler.has_grown => {
-                format!("@who has filled {} of the store with @keys @since", share(filler.share))
-            }
-            None => format!("@who holds {} of the store with @keys", share(filler.share)),
+            None if filler.has_grown => format!("@who has filled {taken} with @keys @since"),
+            None => format!("@who holds {taken} with @keys"),
         };
-        (lead.actor.store, lead.actor.pattern) = (self.store.to_owned(), pattern.text.clone());
+        (lead.actor.store, lead.actor.pattern) = (pattern.store.clone(), pattern.text.clone());
         lead.claim = format!("{claim}, which {}", effect(harm.kind).unwrap_or("causes misses"));
         lead.victim = Some(harm.culprit.clone());
         if !filler.has_grown && cause.is_none() {
@@ -283,9 +294,8 @@ impl Shortage<'_> {
             return;
         }
         lead.evidence = format!(
-            "The pattern takes {}, {} of the store, and displaces other keys.{}",
+            "The pattern takes {}, {taken}, and displaces other keys.{}",
             bytes(pattern.value(Figure::Memory)),
-            share(filler.share),
             written_by(pattern, Writes::All),
         );
         lead.kind = if SHORTAGES.contains(&harm.kind) { harm.kind } else { Kind::NeedsMemory };

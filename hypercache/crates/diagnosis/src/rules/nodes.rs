@@ -132,16 +132,30 @@ fn pressure(node: &str, level: &str, measured: &Evidence) -> Finding {
 fn full_stores(nodes: &Nodes, patterns: &[Pattern]) -> Vec<Finding> {
     let parts =
         nodes.iter().flat_map(|(name, node)| node.stores.iter().map(move |store| (name, node, store)));
+    let mut full: Vec<_> = parts.filter(|(.., it)| it.rejects_writes).collect();
+    full.sort_by_key(|(.., it)| it.used_bytes);
+    // The stores without a budget are full together, and the smaller ones are victims.
     let full: BTreeMap<_, _> =
-        parts.filter(|(.., it)| it.rejects_writes).map(|it| (&it.2.name, it)).collect();
+        full.into_iter().map(|it| ((!it.2.is_sharing).then_some(&it.2.name), it)).collect();
     let findings = full.into_values().map(|(name, node, store)| {
+        let state = if store.is_at_shared_limit {
+            "and the shared memory of the stores without a budget is full"
+        } else {
+            "is at a memory limit and has nothing to evict"
+        };
         let evidence = format!(
-            "The store holds {} on {name}, is at a memory limit and has nothing to evict, so it rejects writes.",
+            "The store holds {} on {name}, {state}, so it rejects writes.",
             bytes(store.used_bytes as f64)
         );
         let (evidence, action) = match node.fragmented_bytes.filter(|_| store.is_at_process_limit) {
             Some(free_bytes) => fragmentation(&evidence, free_bytes),
-            None => (evidence, memory_advice(patterns.iter().filter(|it| it.store == store.name), node.remedy(Some(&store.name)))),
+            None => (
+                evidence,
+                memory_advice(
+                    patterns.iter().filter(|it| it.store == store.name),
+                    node.remedy(Some(&store.name)),
+                ),
+            ),
         };
         let culprit = Culprit::Store(store.name.clone());
         Finding::warning(Kind::StoreFull, culprit, 1.0, evidence, &action).critical_if(true)

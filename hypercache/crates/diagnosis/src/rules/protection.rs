@@ -1,8 +1,9 @@
-//! Warns when keys that are never evicted take much of a memory limit.
+//! Warns when keys that are never evicted take much of a memory limit, or when the budgets exceed the memory.
 
 use std::collections::BTreeMap;
 
 use hypercache_base::human::{bytes, count, percent};
+use hypercache_base::memory_policy::OVERCOMMITTED;
 use hypercache_config::NoEvictPrefixes;
 use hypercache_diagnosis_workload::prefixes::OTHER;
 use hypercache_store::{Registry, Store};
@@ -39,25 +40,47 @@ impl Protection {
             return Self::default();
         }
         let bytes = store.protected_bytes();
-        let all: u64 = registry.all().filter(|it| it.evicts()).map(Store::protected_bytes).sum();
-        let of_node =
-            (bytes as f64 >= STORE_SHARE_MIN * all as f64).then(|| (all, registry.data_limit_bytes()));
-        let limits = of_node.into_iter().chain([(bytes, store.limit_bytes())]);
-        let (counted_bytes, limit_bytes) = limits
-            .filter(|(_, limit)| ![0, u64::MAX].contains(limit))
-            .max_by(|left, right| share(*left).total_cmp(&share(*right)))
-            .unwrap_or_default();
+        let sharing = registry.all().filter(|it| it.evicts() && !it.has_budget());
+        let all: u64 = sharing.map(Store::protected_bytes).sum();
+        let (counted_bytes, limit_bytes) =
+            match registry.data_limit_bytes().min(registry.shared_limit_bytes()) {
+                _ if store.has_budget() => (bytes, store.limit_bytes()),
+                shared if shared != u64::MAX && bytes as f64 >= STORE_SHARE_MIN * all as f64 => (all, shared),
+                _ => (0, 0),
+            };
         let prefixes = store.rules().no_evict_prefixes.to_string();
         Self { prefixes, keys: store.keyspace().protected().keys as u64, bytes, limit_bytes, counted_bytes }
     }
 
     fn share(&self) -> f64 {
-        share((self.counted_bytes, self.limit_bytes))
+        self.counted_bytes as f64 / self.limit_bytes.max(1) as f64
     }
 }
 
-fn share((bytes, limit_bytes): (u64, u64)) -> f64 {
-    bytes as f64 / limit_bytes.max(1) as f64
+/// The evidence and the action if a node cannot guarantee its budgets. It names no store, because every user sees it.
+pub(crate) fn overcommitment(registry: &Registry) -> Option<(String, String)> {
+    let (budgets, fixed) = (registry.budgets(), registry.shared_fixed_bytes());
+    let sizes = [
+        budgets.configured_bytes,
+        budgets.capacity_bytes,
+        budgets.reserved_bytes,
+        budgets.shared_bytes(),
+        fixed,
+    ];
+    let [asked, capacity, reserved, shared, held] = sizes.map(|it| bytes(it as f64));
+    let excess = fixed.saturating_sub(budgets.shared_bytes());
+    let evidence = if budgets.is_scaled() {
+        format!(
+            "The stores' budgets of {asked} exceed the capacity of {capacity}, so they are scaled down to {reserved}."
+        )
+    } else if budgets.reserved_bytes > 0 && excess > OVERCOMMITTED.of(budgets.capacity_bytes) {
+        format!(
+            "Stores without a budget hold {held} that cannot be evicted, but the shared memory is {shared}."
+        )
+    } else {
+        return None;
+    };
+    Some((evidence, format!("{}. STORE INFO shows the budget in force.", registry.capacity_remedy())))
 }
 
 /// Whether all keys of a pattern have a protected prefix.
@@ -68,6 +91,14 @@ pub(super) fn covers(nodes: &Nodes, pattern: &Pattern) -> bool {
 
 /// Reports each store on the node where its protected keys take the largest share.
 pub(super) fn judge(nodes: &Nodes, found: &mut Vec<Finding>) {
+    let overcommitted = nodes.iter().filter_map(|(name, it)| Some((name, it.overcommitment.clone()?)));
+    if let Some((node, (evidence, action))) = overcommitted.min() {
+        let finding =
+            Finding::warning(Kind::ProtectedMemory, Culprit::Node(node.clone()), 1.0, evidence, &action);
+        found.push(
+            finding.claim("The node @culprit has too little memory for the stores' budgets".to_owned()),
+        );
+    }
     let parts = nodes.iter().flat_map(|(name, node)| node.stores.iter().map(move |part| (name, node, part)));
     let mut crowded: Vec<_> = parts.filter(|(.., it)| it.protection.share() >= LIMIT_SHARE_MIN).collect();
     crowded.sort_by(|left, right| left.2.protection.share().total_cmp(&right.2.protection.share()));

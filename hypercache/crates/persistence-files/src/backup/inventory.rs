@@ -35,13 +35,19 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Removes everything about the other stores but their total memory, which is reported at index `STORES_MAX`.
+    /// Removes everything about the other stores but their total memory. The sum of those without a budget is reported
+    /// at index `STORES_MAX`, and that of the others after it.
     pub fn keep_only(&mut self, index: usize) {
         self.catalog.keep_only(index);
         for node in self.nodes.values_mut() {
-            let own = node.store(index);
-            let others = StoreReport { used_bytes: node.used_bytes() - own.used_bytes, ..Default::default() };
-            node.stores = BTreeMap::from([(index, own), (hypercache_config::STORES_MAX, others)]);
+            let own = node.stores.remove(&index).unwrap_or_default();
+            for other in std::mem::replace(&mut node.stores, [(index, own)].into()).into_values() {
+                let at = hypercache_config::STORES_MAX + usize::from(other.max_memory > 0);
+                let sum = node.stores.entry(at).or_default();
+                sum.used_bytes += other.used_bytes;
+                sum.fixed_bytes += other.fixed_bytes;
+                sum.max_memory += other.max_memory;
+            }
             node.evicted_keys = own.evicted_keys;
         }
     }
@@ -104,6 +110,12 @@ pub struct StoreReport {
     pub used_bytes: u64,
     /// Keys evicted since the node started.
     pub evicted_keys: u64,
+    /// The part of `used_bytes` that cannot be evicted.
+    #[serde(default)]
+    pub fixed_bytes: u64,
+    /// The configured budget.
+    #[serde(default)]
+    pub max_memory: u64,
     /// None while a search index is being built.
     pub memory: Option<StoreMemory>,
 }

@@ -7,6 +7,7 @@ use hypercache_data::value::glob;
 use hypercache_resp::Args;
 use hypercache_search::Definition;
 
+use crate::acl::budgets::takes_memory;
 use crate::acl::flushing::empties_store;
 use crate::acl::{Account, Scope, Selector};
 
@@ -22,6 +23,8 @@ pub enum Denial {
     Channel(usize),
     /// The store that the argument at this index names. `None` means the selected store or all stores.
     Store(Option<usize>),
+    /// Setting, raising or removing a budget.
+    Budget,
     /// Reading all keys of the search index that the first argument names.
     Index,
     /// Deleting them.
@@ -127,6 +130,9 @@ impl Selector {
             return Err(Denial::Command);
         }
         self.stores.check(command, args, scope).map_err(Denial::Store)?;
+        if !self.stores.is_all() && takes_memory(command, args, scope.registry) {
+            return Err(Denial::Budget);
+        }
         if !self.all_keys {
             for (index, at) in command.spec.keys.positions(args).enumerate() {
                 let flags = command.spec.key_access().of_key(args, index);

@@ -2,11 +2,11 @@
 
 use hypercache_command::Command;
 use hypercache_command::table::table;
-use hypercache_config::StoreChange;
 use hypercache_resp::Args;
 use hypercache_store::Registry;
 
 use crate::acl::Selector;
+use crate::acl::budgets::requested_limits;
 
 /// Whether a command removes all keys of a store, or makes the store evict any number of them. `BULK` jobs check their own
 /// patterns.
@@ -26,13 +26,7 @@ pub(super) fn empties_store(command: &Command, args: Args<'_>, registry: Option<
 /// Whether a `STORE ALTER` sets a memory limit below the size of the store's data.
 fn is_below_data(args: Args<'_>, registry: &Registry) -> bool {
     let Some(store) = args.get(2).and_then(|name| registry.find(name)) else { return false };
-    let sizes = (4..args.len()).step_by(2).filter(|at| args[at - 1].eq_ignore_ascii_case(b"MAXMEMORY"));
-    let parse = |size: &str| StoreChange::from_word("max_memory", size).ok()?.max_memory.map(|size| size.0);
-    // The command also accepts Redis's short units, such as `1g`.
-    let bytes = |size: &str| parse(size).or_else(|| parse(&format!("{size}b")));
-    sizes
-        .filter_map(|at| bytes(std::str::from_utf8(&args[at]).ok()?))
-        .any(|limit| limit != 0 && limit < store.census().total_bytes() as u64)
+    requested_limits(args).any(|limit| limit != 0 && limit < store.census().total_bytes() as u64)
 }
 
 impl Selector {

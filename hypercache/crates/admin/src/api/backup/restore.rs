@@ -48,6 +48,8 @@ pub async fn prepare(
     let running = RESTORE_PREPARE.start();
     let name = store.map(Store::name).or(only);
     running.scope(|| RestoreStarted { store: name.as_deref(), mode, user, client, client_id }.emit());
+    let _replacing =
+        (preparation.replace && name.is_none()).then(|| Arc::clone(&context.state.registry.replacing));
     let mut created = Vec::new();
     let result = set_up(&context, &preparation, name.is_some(), &mut created).await;
     if let Err(problem) = result {

@@ -8,6 +8,7 @@ use hypercache_config::Eviction;
 use hypercache_data::keyspace::key::session_of;
 use hypercache_data::keyspace::slot::slot_of;
 use hypercache_data::rdb::payload;
+use hypercache_persistence_files::backup::StoreInfo;
 use hypercache_persistence_files::backup::inventory::Inventory;
 use hypercache_persistence_files::backup::{Dataset, Key};
 use hypercache_resp::frame::Frame;
@@ -129,13 +130,16 @@ impl Upload<'_> {
         removed.map(drop)
     }
 
-    /// Checks the target for evictions. Ignores a store that receives no keys and has its own memory limit, because
-    /// that limit explains the store's evictions.
+    /// Checks the target for evictions. Ignores a store that receives no keys if a budget explains its evictions: its
+    /// own, or those of the receiving stores, from which it has borrowed.
     fn check_evictions(&mut self) -> Result<(), String> {
         let after = self.client.inventory()?;
         self.last_check = Instant::now();
+        let has_budget = |store: &StoreInfo| store.parse().is_ok_and(|it| it.max_memory > 0);
+        let receives = |store: &&StoreInfo| self.batches.contains_key(&store.index);
+        let is_within_budgets = after.catalog.stores.iter().filter(receives).all(has_budget);
         for store in &after.catalog.stores {
-            if !self.batches.contains_key(&store.index) && store.parse()?.max_memory > 0 {
+            if !receives(&store) && (is_within_budgets || has_budget(store)) {
                 continue;
             }
             for (node, report) in &after.nodes {

@@ -79,7 +79,7 @@ impl World {
                     ([1, 2, 3, 5][self.random.random_range(0..4)], self.random.random());
                 self.apply(Change::Reshard { name, factor, is_sharded, rate: 1, rules: BTreeMap::new() });
             }
-            3..5 => drop(self.apply(Change::CreateDatabase { index })),
+            3..5 => drop(self.apply(Change::CreateDatabase { index, is_unlimited: false })),
             5 if self.apply(Change::DropStore { name }) => self.expected.retain(|(at, _), _| *at != index),
             6..8 if self.apply(Change::SwapDatabases { left: 0, right: index }) => {
                 let swapped = |at| {
@@ -213,7 +213,7 @@ fn a_resharding_needs_the_feature_level_enough_nodes_and_free_indexes() {
         world.metadata.apply(&Proposal { token: world.random.random(), change })
     };
     assert_eq!(reshard(&mut world, 5), Err(Refused::TooFewNodes { factor: 5, nodes: 3 }));
-    (2..33).for_each(|index| assert!(world.apply(Change::CreateDatabase { index })));
+    (2..33).for_each(|index| assert!(world.apply(Change::CreateDatabase { index, is_unlimited: false })));
     assert_eq!(reshard(&mut world, 3), Err(Refused::NoShadowSlot));
     world.metadata.feature_level = crate::metadata::old_entries::RECOVERY;
     assert_eq!(reshard(&mut world, 3), Err(Refused::Outdated));

@@ -101,8 +101,11 @@ pub(super) fn exceeded_limits(registry: &Registry) -> Vec<String> {
         (format!("max_memory of store {}", store.name()), store.approximate_bytes(limit), limit)
     });
     let total = ("cache.max_memory".to_owned(), registry.used_bytes(), registry.limit_bytes());
-    let exceeded =
-        stores.chain([total]).filter(|(_, used, limit)| fit::check(Demand::Exact(*used), *limit).is_err());
+    let shared = registry.shared_limit_bytes().max(1);
+    let shared = ("the shared memory".to_owned(), registry.shared_fixed_bytes(), shared);
+    let exceeded = stores
+        .chain([shared, total])
+        .filter(|(_, used, limit)| fit::check(Demand::Exact(*used), *limit).is_err());
     let warning = |(setting, used, limit): (String, u64, u64)| {
         let (used, limit) = (Size(used.next_multiple_of(1 << 20)), Size(limit));
         format!(
