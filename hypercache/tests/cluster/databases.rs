@@ -14,6 +14,12 @@ fn every_command_that_names_a_database_creates_it() {
 }
 
 #[test]
+fn a_user_starts_in_its_own_store() {
+    let cluster = Cluster::builder().yaml(STABLE_LEADERS).server_defaults().start();
+    crate::support::homes::start_in_own_stores(&cluster[1]);
+}
+
+#[test]
 fn clients_of_all_nodes_use_new_databases_concurrently() {
     let cluster = Cluster::builder().factor(2).persistence("aof_only").yaml(STABLE_LEADERS).start();
     std::thread::scope(|threads| {

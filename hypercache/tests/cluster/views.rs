@@ -153,16 +153,14 @@ fn check_permissions(node: &TestNode) {
             ("STORE CREATE own INDEX 1", "1", true),
             ("ACL SETUSER tenant on >password ~* +@all db=own", "OK", true),
             ("AUTH tenant password", "OK", true),
-            ("HOTKEYS TOP NODE node-2", "NOPERM", true),
-            ("SELECT 1", "OK", true),
             ("HOTKEYS TOP NODE node-2", "own", true),
             ("HOTKEYS TOP NODE node-2 STORE default", "NOPERM", true),
             ("SLOWLOG GET NODE node-2", "NOPERM", true),
         ],
     );
     let get = |path: &str| node.request("GET", path).basic_auth("tenant", "password").send().json();
-    for path in ["/api/hotkeys", "/api/slowlog", "/api/stores/default/mrc"] {
-        assert_eq!(get(&format!("{path}?node=node-2"))["status"], 403, "{path}");
+    for path in ["/api/hotkeys?store=0&", "/api/slowlog?", "/api/stores/default/mrc?"] {
+        assert_eq!(get(&format!("{path}node=node-2"))["status"], 403, "{path}");
     }
     let stats = get("/stats?node=node-2");
     assert_eq!(stats["stores"].as_array().unwrap().len(), 1);

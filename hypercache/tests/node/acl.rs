@@ -199,6 +199,9 @@ fn no_route_lets_a_limited_user_reach_another_store_or_manage_the_node() {
     let mut denials = 0;
     for (route, operations) in description["paths"].as_object().unwrap() {
         let path = route.replace("{store}", "default").replace("{node}", "node-1").replace(['{', '}'], "");
+        // Without a store, these routes use the user's own.
+        let takes_store = !route.contains("{store}") && operations.to_string().contains(r#""name":"store""#);
+        let path = if takes_store { path + "?store=default" } else { path };
         for method in operations.as_object().unwrap().keys().filter(|key| *key != "parameters") {
             let method = method.to_uppercase();
             let bodies = [

@@ -43,26 +43,8 @@ fn a_client_that_does_not_authenticate_in_time_is_disconnected() {
 }
 
 #[test]
-fn a_user_of_one_store_sees_no_other() {
-    let node = TestNode::configured("stores: [{ name: default }, { name: pages }]\n");
-    let mut root = node.client();
-    assert_eq!(root.text("SET secret 1"), "OK");
-    assert_eq!(root.text("ACL SETUSER eve on >pw ~* +@all db=pages"), "OK");
-    let mut eve = node.client();
-    assert_eq!(eve.text("AUTH eve pw"), "OK");
-    let refused = "NOPERM No permissions to access database";
-    for line in ["GET secret", "MOVE secret 1", "SELECT 0", "FLUSHALL", "SCAN 0", "EVAL return(1) 1 secret"] {
-        assert_eq!(eve.text(line), refused, "{line}");
-    }
-    assert_eq!(eve.text("SELECT pages"), "OK");
-    assert_eq!(eve.text("SET own 1"), "OK");
-    assert_eq!(eve.text("COPY own own DB 0"), refused);
-    let over_http = |path: &str| node.request("GET", path).basic_auth("eve", "pw").send();
-    assert_eq!(over_http("/api/stores/pages/strings/own").status, 200);
-    for path in ["/api/cache/secret", "/api/stores/default/strings/secret", "/api/stores/default/keys"] {
-        let response = over_http(path);
-        assert!(response.status == 403 && response.text().contains("NOPERM"), "{path}: {}", response.text());
-    }
+fn a_user_starts_in_its_own_store() {
+    crate::support::homes::start_in_own_stores(&TestNode::start());
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn a_job_has_the_permissions_of_its_user() {
         ("%R~* +@all", "DELETE MATCH app:* DRYRUN"),
         ("~app:* +@all", "DELETE MATCH *"),
         ("~app:? +@all", "DELETE MATCH app:*"),
-        ("~* +@all db=1", "DELETE MATCH app:*"),
+        ("~* +@all db=other", "DELETE MATCH app:*"),
         ("~* +bulk (~other:* +del)", "DELETE MATCH app:*"),
     ] {
         let reply = login(rules).text(&format!("BULK {arguments}"));

@@ -24,6 +24,7 @@ pub mod emitted;
 #[cfg(target_os = "linux")]
 pub mod faults;
 pub mod history;
+pub mod homes;
 pub mod import;
 pub mod invalidation_order;
 pub mod isolation;

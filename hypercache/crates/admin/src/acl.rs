@@ -13,6 +13,7 @@ use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::selector::has_blanks;
 use hypercache_security::acl::{Denial, Scope, access, categories, file};
 use hypercache_security::authenticator::DEFAULT_USER;
+use hypercache_security::home::Home;
 use hypercache_session::{Client, Session};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::{UsersFileFailed, UsersLoaded};
@@ -228,7 +229,11 @@ fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         let before = format!("User {name} has no permissions to access the '");
         [before.as_bytes(), object, format!("' {kind}").as_bytes()].concat()
     };
-    let scope = Scope { registry: Some(&node.registry), selected: session.store };
+    let selected = match node.authenticator.home(Some(&user.identity)) {
+        Home::Store(home) if session.store == 0 => home.index,
+        _ => session.store,
+    };
+    let scope = Scope { registry: Some(&node.registry), selected };
     match access::check(&user.account, command, inner, scope) {
         // No rule denies a command on an index that does not exist.
         Ok(()) | Err(Denial::NoIndex) => reply.ok(),

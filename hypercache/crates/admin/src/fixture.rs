@@ -312,7 +312,11 @@ fn connect(node: &NodeState, port: u16) -> Registration {
 
 /// The executor stack of a standalone node.
 pub fn executor(node: &Arc<NodeState>) -> Observed<Guarded<Dispatch>> {
-    let guarded =
-        Guarded::new(node.dispatcher(), Arc::clone(&node.authenticator), Arc::clone(&node.clients.rules));
+    let guarded = Guarded::new(
+        node.dispatcher(),
+        Arc::clone(&node.authenticator),
+        Arc::clone(&node.clients.rules),
+        || false,
+    );
     Observed::new(guarded, node.telemetry.clone(), Arc::clone(&node.profiler))
 }

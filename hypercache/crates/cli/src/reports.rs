@@ -56,7 +56,7 @@ pub enum Task {
         /// The key
         #[arg(id = "key_name", value_name = "KEY")]
         key: OsString,
-        /// The key's store, by name or database number, if it is not the default store
+        /// The key's store, by name or database number, if it is not the one that the user starts in
         #[arg(long, value_name = "STORE")]
         store: Option<String>,
         #[command(flatten)]

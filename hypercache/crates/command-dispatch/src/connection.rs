@@ -7,7 +7,7 @@ use hypercache_resp::{Args, Cursor, Protocol, ReplyWriter};
 use hypercache_security::acl::log::DenialContext;
 use hypercache_session::Session;
 use hypercache_session::pubsub::broker::Subscriptions;
-use hypercache_session::session::ReplyMode;
+use hypercache_session::session::{Choice, ReplyMode};
 use hypercache_store::Selected;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::AuthenticationSucceeded;
@@ -94,7 +94,7 @@ fn authenticate(
     match node.authenticator.authenticate(client.ip(), user, password) {
         Ok(user) => {
             AuthenticationSucceeded { client, client_id, user: user.name(), method }.emit();
-            session.set_user(Some(user));
+            node.authenticator.log_in(session, user);
             Ok(())
         }
         Err(refusal) => {
@@ -193,6 +193,7 @@ fn select(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 fn reset(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (session, node) = (&mut *cx.session, cx.node);
     session.select(Selected::DEFAULT);
+    session.choice = Choice::Open;
     session.end_transaction();
     session.pushes.monitoring = None;
     session.pushes.tracked = None;

@@ -119,6 +119,8 @@ fn services(
     broker.set_subscriptions_max(config.network.max_subscriptions);
     let scripting = scripting(config, &registry)?;
     let authenticator = Arc::new(authenticator(config, &registry).map_err(NodeError::Users)?);
+    let users = Arc::clone(&authenticator);
+    broker.limit_notifications(move |client, store| users.reach(client, store));
     let names = renamed::names(config).map_err(NodeError::Users)?;
     Ok(Services {
         redis_version: config.node.redis_version,

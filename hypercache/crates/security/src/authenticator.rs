@@ -322,9 +322,13 @@ impl Authenticator {
         is_protected && !from.to_canonical().is_loopback() && !self.required()
     }
 
+    pub(crate) fn registry(&self) -> Option<&Registry> {
+        self.registry.as_deref()
+    }
+
     /// The scope in which this session's store rules are checked.
     pub fn scope(&self, session: &Session) -> Scope<'_> {
-        Scope { registry: self.registry.as_deref(), selected: session.store }
+        Scope { registry: self.registry(), selected: session.store }
     }
 
     /// Whether a client has to authenticate.

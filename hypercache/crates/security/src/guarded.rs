@@ -5,15 +5,20 @@ use std::time::{Duration, Instant};
 
 use hypercache_command::error::NotRun;
 use hypercache_command::spec::{Flags, NodeCommand, Run, SessionCommand};
+use hypercache_command::table::table;
 use hypercache_command::{Call, Execution, Flow, ReplyError, error};
 use hypercache_command_engine::{Executor, gate};
-use hypercache_resp::ReplyWriter;
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::hold::Hold;
 use hypercache_session::rules::{ClientRules, Verdict};
+use hypercache_session::session::Choice;
 use hypercache_session::{Client, CloseReason, Session};
 
 use crate::Authenticator;
+use crate::acl::Denial;
 use crate::acl::log::DenialContext;
+use crate::authenticator::Denied;
+use crate::home::{Home, select};
 
 /// A Redis replica whose `PSYNC` is denied tries `SYNC`, and then reconnects without a pause. So a `SYNC` that may be
 /// denied waits this long first.
@@ -27,18 +32,26 @@ const EXEC_ARITY: ReplyError = ReplyError::new(
     "EXECABORT",
     "Transaction discarded because of: wrong number of arguments for 'exec' command",
 );
+const NO_HOME: ReplyError =
+    ReplyError::new("NOPERM", "No permissions to access database: none of the user's stores exists");
 
 /// Checks requests before they reach `inner`.
 pub struct Guarded<E> {
     inner: E,
     authenticator: Arc<Authenticator>,
     rules: Arc<ClientRules>,
+    is_loading: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl<E> Guarded<E> {
     /// Guards `inner`.
-    pub fn new(inner: E, authenticator: Arc<Authenticator>, rules: Arc<ClientRules>) -> Self {
-        Self { inner, authenticator, rules }
+    pub fn new(
+        inner: E,
+        authenticator: Arc<Authenticator>,
+        rules: Arc<ClientRules>,
+        is_loading: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { inner, authenticator, rules, is_loading: Box::new(is_loading) }
     }
 }
 
@@ -54,7 +67,15 @@ impl<E: Executor> Executor for Guarded<E> {
         if !catch_up.is_done() && !catch_up.admit(call, session)? {
             return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
         }
-        if let Err(error) = self.check(call, session) {
+        if let Err(error) = gate::shape(call.command, call.args) {
+            return refuse(error, call, session);
+        }
+        if !session.user.as_ref().is_some_and(|user| user.is_unrestricted())
+            && let Some(outcome) = self.admit_limited(call, session, reply).transpose()
+        {
+            return outcome.or_else(|error| refuse(error, call, session));
+        }
+        if let Err(error) = gate::subscriber(call.command, session) {
             return refuse(error, call, session);
         }
         if self.rules.may_concern(session)
@@ -101,19 +122,69 @@ fn refuse(error: ReplyError, call: &Call<'_>, session: &mut Session) -> Result<E
     Err(error)
 }
 
-impl<E> Guarded<E> {
-    #[inline(always)]
-    fn check(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
-        gate::shape(call.command, call.args)?;
-        if !session.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
-            self.check_limited(call, session)?;
+impl<E: Executor> Guarded<E> {
+    /// The slow path, for clients that are unauthenticated, restricted, or logged in as a deleted user. Returns none if
+    /// the command can go on.
+    #[cold]
+    #[inline(never)]
+    fn admit_limited(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Option<Execution>, ReplyError> {
+        self.check_login(call, session)?;
+        // A denied command still counts as the client's last command.
+        session.client.note_command(call.command.id);
+        if let Some(args) = self.authenticator.select_home(call.command, call.args, session) {
+            gate::subscriber(call.command, session)?;
+            return self.enter_home(args.view(), call, session, reply).map(Some);
         }
-        gate::subscriber(call.command, session)
+        let needs_store = !call.command.spec.flags.has(Flags::NO_AUTH) && !session.on_sentinel_port();
+        let awaited = needs_store.then(|| self.authenticator.follow_home(session)).flatten();
+        match awaited {
+            Some(Home::Store(_)) => return Ok(Some(Execution { flow: Flow::Hold, ..Execution::default() })),
+            Some(Home::Unused(index)) if self.authenticator.catch_up.is_done() => {
+                let mut unsent = ReplyWriter::new(reply.protocol());
+                let entered = self.enter_home(select(index).view(), call, session, &mut unsent)?;
+                session.called = false;
+                if entered.flow == Flow::Hold {
+                    return Ok(Some(entered));
+                }
+            }
+            _ => {}
+        }
+        let scene =
+            if session.transaction.is_some() { DenialContext::Multi } else { DenialContext::TopLevel };
+        let Err((denied, user)) = self.authenticator.check(call, session, scene) else { return Ok(None) };
+        let lacks_store = matches!(denied, Denied::Rules(Denial::Store(_)))
+            && self.authenticator.home(session.user.as_ref()) == Home::Missing;
+        Err(match lacks_store {
+            // The store may be in the data directory.
+            true if (self.is_loading)() => error::LOADING,
+            true => NO_HOME,
+            false => denied.reply(&user, call),
+        })
     }
 
-    /// The slow path, for clients that are unauthenticated, restricted, or logged in as a deleted user.
-    #[cold]
-    fn check_limited(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
+    /// Runs a `SELECT` of the user's home, which creates it if it is an unused database. That needs no permission.
+    #[inline(never)]
+    fn enter_home(
+        &self,
+        args: Args<'_>,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let done =
+            self.inner.execute(&Call { command: table().resolve(args), args, ..*call }, session, reply)?;
+        if done.flow != Flow::Hold && !done.queued {
+            session.choice = Choice::Open;
+        }
+        Ok(done)
+    }
+
+    fn check_login(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
         if matches!(call.command.spec.run, Run::Node(NodeCommand::Sync))
             && session.hold.take_if(|hold| hold.database == SYNC_HOLD).is_none()
         {
@@ -134,11 +205,6 @@ impl<E> Guarded<E> {
             }
             return Err(error::NO_AUTH);
         }
-        // A denied command still counts as the client's last command.
-        session.client.note_command(call.command.id);
-        let scene =
-            if session.transaction.is_some() { DenialContext::Multi } else { DenialContext::TopLevel };
-        let checked = self.authenticator.check(call, session, scene);
-        checked.map_err(|(denied, user)| denied.reply(&user, call))
+        Ok(())
     }
 }

@@ -6,6 +6,7 @@ pub mod authenticator;
 pub mod catch_up;
 pub mod forwarded;
 pub mod guarded;
+pub mod home;
 pub mod renamed;
 pub mod seal;
 

@@ -7,7 +7,8 @@ use axum::extract::{FromRequestParts, Query};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use hypercache_diagnosis::Viewer;
-use hypercache_store::Store;
+use hypercache_security::home::Home;
+use hypercache_store::{Selected, Store};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -22,13 +23,12 @@ pub const NAME_BYTES_MAX: usize = 8 * 1024;
 /// The prefix of the filter routes. The store is at the same segment as under `/api/stores/`, and the key follows it
 /// directly.
 const FILTERS: &str = "/api/filter/";
-const DEFAULT_STORE: &str = "0";
 
 /// The query string of a route whose only parameter selects a store.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, default)]
 pub struct StoreQuery {
-    /// The store's name or database number. The default store if omitted.
+    /// The store's name or database number. The user's starting store if omitted.
     pub store: Option<String>,
 }
 
@@ -93,7 +93,8 @@ impl FromRequestParts<Arc<HttpState>> for RequestContext {
         let caller = caller.ok_or_else(|| Problem::internal("the request was not authenticated"))?;
         let context = Self { state: Arc::clone(state), caller, uri: parts.uri.clone() };
         if let Some(index) = context.unused_database().filter(|_| !parts.method.is_safe()) {
-            // `SELECT` checks the caller's permissions and creates the database.
+            // `SELECT` checks the caller's permissions and creates the database. `SELECT 0` of its home needs none.
+            let index = if index == context.home() { 0 } else { index };
             Box::pin(context.runner(context.default_store()).run(["SELECT", &index.to_string()])).await?;
         }
         Ok(context)
@@ -108,10 +109,21 @@ impl RequestContext {
             let is_store_itself = !self.uri.path().starts_with(FILTERS) && self.segment(4).is_empty();
             (!is_store_itself).then(|| self.segment(3))?
         } else {
-            let query = self.uri.query()?;
-            percent_decode_str(query.split('&').find_map(|pair| pair.strip_prefix("store="))?).collect()
+            let mut pairs = self.uri.query().unwrap_or_default().split('&');
+            match pairs.find_map(|pair| pair.strip_prefix("store=")) {
+                Some(named) => percent_decode_str(named).collect(),
+                None => return Some(self.home()).filter(|index| self.state.registry.get(*index).is_none()),
+            }
         };
         self.state.registry.unused_database(&named)
+    }
+
+    /// The index of the store that the caller starts in. If none of its stores exists, database 0 denies the request.
+    fn home(&self) -> usize {
+        match self.state.authenticator.home(self.caller.user.as_ref()) {
+            Home::Store(Selected { index, .. }) | Home::Unused(index) => index,
+            Home::Default | Home::Missing => 0,
+        }
     }
 
     pub fn default_store(&self) -> &Store {
@@ -135,10 +147,12 @@ impl RequestContext {
         check_name(what, &part).map(|()| part)
     }
 
-    /// The store in the path, or the store in the query string if the path has none.
+    /// The store in the path, or else the store in the query string, or else the one that the caller starts in.
     pub fn store(&self, requested: Option<&str>) -> Result<&Store, Problem> {
         let named = match (self.names_store(), requested) {
-            (false, requested) => requested.unwrap_or(DEFAULT_STORE).as_bytes().to_vec(),
+            (false, requested) => {
+                requested.map_or_else(|| self.home().to_string(), str::to_owned).into_bytes()
+            }
             (true, None) => self.segment(3),
             (true, Some(_)) => {
                 return Err(Problem::bad_request(
@@ -151,7 +165,9 @@ impl RequestContext {
             if self.unused_database().is_some() && self.key().is_ok() {
                 return Problem::no_such_key();
             }
-            let names: Vec<_> = self.state.registry.named().map(|store| store.name()).collect();
+            let is_visible =
+                |store: &&Store| self.state.authenticator.may_see(self.caller.user.as_ref(), store);
+            let names: Vec<_> = self.state.registry.all().filter(is_visible).map(Store::name).collect();
             Problem::not_found(
                 "NO_SUCH_STORE",
                 format!("no such store; existing stores: {}", names.join(", ")),

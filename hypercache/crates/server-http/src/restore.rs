@@ -45,7 +45,7 @@ pub struct OnlyQuery {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, default)]
 pub struct KeysQuery {
-    /// The store's name or database number. The default store if omitted.
+    /// The store's name or database number. The user's starting store if omitted.
     store: Option<String>,
     /// Also accept the other commands of a merge, and return the replies. `RESTORE` of an existing key returns null.
     merge: bool,

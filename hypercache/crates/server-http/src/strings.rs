@@ -27,7 +27,7 @@ const TTL_HEADER: &str = "x-hypercache-ttl-seconds";
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, default)]
 pub struct PutQuery {
-    /// The store's name or database number. The default store if omitted.
+    /// The store's name or database number. The user's starting store if omitted.
     store: Option<String>,
     /// Write only if the key does not exist.
     nx: bool,

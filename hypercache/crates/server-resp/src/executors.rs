@@ -14,7 +14,9 @@ pub fn for_clients(dispatch: &Dispatch) -> Arc<dyn Executor> {
     let state = dispatch.services();
     let routed = Routed::new(dispatch.clone(), state.router.clone());
     let (authenticator, rules) = (Arc::clone(&state.authenticator), Arc::clone(&state.clients.rules));
-    let guarded = Guarded::new(Prepared::new(routed, dispatch), authenticator, rules);
+    let durability = Arc::clone(&state.durability);
+    let is_loading = move || durability.loading.is_active();
+    let guarded = Guarded::new(Prepared::new(routed, dispatch), authenticator, rules, is_loading);
     let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.profiler));
     if state.names.is_default() { Arc::new(observed) } else { Arc::new(Renamed(Box::new(observed))) }
 }

@@ -77,6 +77,16 @@ pub enum Port {
     Sentinel,
 }
 
+/// Who has chosen a session's store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// Not chosen yet: it depends on the user.
+    Open,
+    /// The user's rules, as of this revision of the users and the stores.
+    Home(u64),
+    Client,
+}
+
 pub struct Session {
     /// The part that other threads can see.
     pub client: Arc<Client>,
@@ -84,6 +94,7 @@ pub struct Session {
     pub store: usize,
     /// Distinguishes the selected store from others that have had the same index.
     incarnation: u32,
+    pub choice: Choice,
     /// None if the client has not authenticated.
     pub user: Option<Arc<Identity>>,
     pub reply_mode: ReplyMode,
@@ -169,6 +180,7 @@ impl Session {
             client,
             store: Selected::DEFAULT.index,
             incarnation: Selected::DEFAULT.incarnation,
+            choice: Choice::Open,
             user,
             reply_mode: ReplyMode::On,
             in_script: false,
@@ -522,6 +534,9 @@ impl Session {
     pub fn select(&mut self, store: Selected) {
         (self.store, self.incarnation) = (store.index, store.incarnation);
         self.client.set_store(store.index);
+        if !self.in_script {
+            self.choice = Choice::Client;
+        }
     }
 
     #[inline]

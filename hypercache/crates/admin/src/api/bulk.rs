@@ -24,7 +24,7 @@ const BODY_BYTES_MAX: usize = 16 * 1024;
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewBulkJob {
-    /// The store's name or database number. The default store if omitted.
+    /// The store's name or database number. The user's starting store if omitted.
     store: Option<String>,
     #[schema(pattern = "^(delete|expire)$")]
     action: String,

@@ -19,7 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, default)]
 pub struct HotKeysQuery {
-    /// The store's name or database number. The default store if omitted.
+    /// The store's name or database number. The user's starting store if omitted.
     store: Option<String>,
     /// The ranking: `count` (accesses, the default), `bytes` (transferred) or `size`.
     by: Option<String>,

@@ -108,7 +108,7 @@ impl Fixture {
         let observed = Arc::clone(&profiler);
         let engine =
             Engine::new(stores, disposal, telemetry.clone(), Arc::clone(&notifier), Arc::default(), observed);
-        let guarded = Guarded::new(engine, Arc::clone(&authenticator), Arc::default());
+        let guarded = Guarded::new(engine, Arc::clone(&authenticator), Arc::default(), || false);
         let (stopping, seen) = watch::channel(false);
         let services = Services {
             debug_command: config.security.enable_debug_command,

@@ -353,7 +353,8 @@ impl Host for ScriptHost<'_, '_, '_> {
     fn call(&mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Fault> {
         let names = &self.dispatch.node.names;
         let command = names.resolve(args);
-        let own = if names.is_default() { None } else { with_own_name(command, args) };
+        let own = self.dispatch.node.authenticator.select_home(command, args, self.session);
+        let own = if own.is_some() || names.is_default() { own } else { with_own_name(command, args) };
         let inner = Call { command, args: own.as_ref().map_or(args, |own| own.view()), ..self.call };
         let began = Stopwatch::start();
         if let Err(refusal) = self.check(&inner) {

@@ -1,6 +1,6 @@
 //! The table entries of the script and function commands. `command-script` implements them.
 
-use crate::spec::{Access, Flags, Group, Keys, Merge, Route, ScriptCommand, Spec, Tip};
+use crate::spec::{Access, Flags, Group, Keys, Merge, Route, ScriptCommand, Spec, StoreAccess, Tip};
 
 /// The flags of every command that calls a script or function.
 const CALL: Flags = Flags::STALE.and(Flags::SKIP_MONITOR).and(Flags::NO_MANDATORY_KEYS);
@@ -75,7 +75,7 @@ const FUNCTION: &[Spec] = &[
         "",
         "O(N) where N is the number of functions",
     ),
-    library_change("FLUSH", -2, ScriptCommand::FunctionFlush).doc(
+    library_change("FLUSH", -2, ScriptCommand::FunctionFlush).stores(StoreAccess::All).doc(
         "7.0.0",
         "Deletes all libraries and functions.",
         "[ASYNC | SYNC]",
@@ -99,12 +99,15 @@ const FUNCTION: &[Spec] = &[
         "[REPLACE] function-code",
         "O(1), not counting compilation time",
     ),
-    library_change("RESTORE", -3, ScriptCommand::FunctionRestore).with(Flags::DENYOOM).doc(
-        "7.0.0",
-        "Restores all libraries from a payload.",
-        "serialized-value [FLUSH | APPEND | REPLACE]",
-        "O(N) where N is the number of functions on the payload",
-    ),
+    library_change("RESTORE", -3, ScriptCommand::FunctionRestore)
+        .with(Flags::DENYOOM)
+        .stores(StoreAccess::All)
+        .doc(
+            "7.0.0",
+            "Restores all libraries from a payload.",
+            "serialized-value [FLUSH | APPEND | REPLACE]",
+            "O(N) where N is the number of functions on the payload",
+        ),
     Spec::script("STATS", 2, ScriptCommand::FunctionStats)
         .with(Flags::ALLOW_BUSY)
         .tips(&[Tip::Nondeterministic, Tip::AllShards, Tip::SpecialResponse])
@@ -135,6 +138,7 @@ const SCRIPT: &[Spec] = &[
             "O(N) with N being the number of scripts to check",
         ),
     Spec::script("FLUSH", -2, ScriptCommand::ScriptFlush)
+        .stores(StoreAccess::All)
         .route(Route::Members(Merge::Alike))
         .tips(&[Tip::AllNodes, Tip::AllSucceeded])
         .with(Flags::AUDITED)

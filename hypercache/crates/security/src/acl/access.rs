@@ -176,7 +176,7 @@ impl Selector {
     /// Whether the selector has no key rule, and allows no command that takes a key.
     pub fn is_keyless(&self) -> bool {
         let takes_keys = |command: &Command| command.spec.keys != Keys::None && self.allows(command.id, None);
-        !self.all_keys && self.keys.is_empty() && !table().all().iter().any(takes_keys)
+        !self.has_key_rule() && !table().all().iter().any(takes_keys)
     }
 
     fn reads_all_keys(&self) -> bool {

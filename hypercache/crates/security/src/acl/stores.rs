@@ -69,6 +69,15 @@ impl Stores {
         self.named.iter().any(|known| **known == name || known.parse() == Ok(store.index()))
     }
 
+    /// The indexes of the listed stores that exist, or that are created on first use.
+    pub(super) fn indexes(&self, registry: &Registry) -> impl Iterator<Item = usize> {
+        self.named.iter().filter_map(|known| {
+            let number = database::number_in(known).map(|number| number.to_string());
+            let unused = || registry.unused_database(number.as_deref().unwrap_or(known).as_bytes());
+            registry.find(known.as_bytes()).map(Store::index).or_else(unused)
+        })
+    }
+
     /// Checks that the command accesses only allowed stores. The error is the index of the argument that
     /// names a denied store, or `None` if the command needs the selected store or all stores.
     pub(super) fn check(
@@ -200,11 +209,11 @@ mod tests {
             CLUSTER|KEYSLOT CLUSTER|LINKS CLUSTER|MYID CLUSTER|MYSHARDID CLUSTER|NODES CLUSTER|REPLICAS \
             CLUSTER|SHARDS CLUSTER|SLAVES CLUSTER|SLOT-STATS CLUSTER|SLOTS COMMAND COMMAND|COUNT COMMAND|DOCS \
             COMMAND|GETKEYS COMMAND|GETKEYSANDFLAGS COMMAND|INFO COMMAND|LIST CONFIG|GET DIAGNOSE DISCARD ECHO EXEC \
-            FUNCTION|DELETE FUNCTION|DUMP FUNCTION|FLUSH FUNCTION|KILL FUNCTION|LIST FUNCTION|LOAD FUNCTION|RESTORE \
+            FUNCTION|DELETE FUNCTION|DUMP FUNCTION|KILL FUNCTION|LIST FUNCTION|LOAD \
             FUNCTION|STATS HELLO INFO LASTSAVE LOLWUT MEMORY|DOCTOR MEMORY|MALLOC-STATS MEMORY|PURGE MEMORY|STATS \
             MODULE|LIST MULTI PING PREFIXES PSUBSCRIBE PUBLISH PUBSUB|CHANNELS PUBSUB|NUMPAT PUBSUB|NUMSUB \
             PUBSUB|SHARDCHANNELS PUBSUB|SHARDNUMSUB PUNSUBSCRIBE QUEUES QUIT READONLY READWRITE RESET ROLE SCRIPT|DEBUG \
-            SCRIPT|EXISTS SCRIPT|FLUSH SCRIPT|KILL SCRIPT|LOAD SCRIPT|SHOW SENTINEL|CKQUORUM \
+            SCRIPT|EXISTS SCRIPT|KILL SCRIPT|LOAD SCRIPT|SHOW SENTINEL|CKQUORUM \
             SENTINEL|GET-MASTER-ADDR-BY-NAME SENTINEL|GET-PRIMARY-ADDR-BY-NAME SENTINEL|MASTER SENTINEL|MASTERS \
             SENTINEL|MYID SENTINEL|PRIMARIES SENTINEL|PRIMARY SENTINEL|REPLICAS SENTINEL|SENTINELS SENTINEL|SLAVES \
             SPUBLISH SSUBSCRIBE STORE|LIST SUBSCRIBE SUNSUBSCRIBE TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF";

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwap;
 use hypercache_session::identity::{Identity, UserStatus};
@@ -30,6 +30,7 @@ pub type Everyone = BTreeMap<Arc<str>, Arc<User>>;
 #[derive(Debug)]
 pub struct Users {
     everyone: ArcSwap<Everyone>,
+    revision: AtomicU64,
     changing: Mutex<()>,
     all_channels: AtomicBool,
 }
@@ -59,6 +60,7 @@ impl Users {
         let everyone = BTreeMap::from([(Arc::clone(user.identity.name()), Arc::clone(&user))]);
         let users = Self {
             everyone: ArcSwap::default(),
+            revision: AtomicU64::default(),
             changing: Mutex::default(),
             all_channels: AtomicBool::new(false),
         };
@@ -71,9 +73,15 @@ impl Users {
         // Checks of previously unrestricted users now look up their rules, and so find the new ones.
         changed.iter().for_each(|user| user.identity.set_status(UserStatus::Limited));
         self.everyone.store(Arc::new(everyone));
+        self.revision.fetch_add(1, Release);
         for user in changed.iter().filter(|user| user.account.is_unrestricted()) {
             user.identity.set_status(UserStatus::Unrestricted);
         }
+    }
+
+    /// Increases after each change to a user's rules.
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision.load(Acquire)
     }
 
     /// All users.

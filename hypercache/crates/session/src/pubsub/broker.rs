@@ -16,15 +16,17 @@ use crate::pubsub::audience::Audience;
 use crate::pubsub::journal::Journal;
 use crate::pubsub::mirror::Mirror;
 use crate::pubsub::missed::Missed;
+use crate::pubsub::notifications::{Reach, split_channel};
 use crate::pubsub::relay::Relay;
 use crate::topics::{TOPICS, Topic};
 use crate::{Client, CloseReason, Session};
 
 type Subscribers = HashMap<u64, Arc<Client>>;
+type FindReach = Box<dyn Fn(&Client, usize) -> Reach + Send + Sync>;
 type Names = HashMap<Box<[u8]>, Subscribers>;
 
 /// The subscriptions of all clients.
-#[derive(Debug, Default)]
+#[derive(derive_more::Debug, Default)]
 pub struct Broker {
     names: [RwLock<Names>; TOPICS.len()],
     published: AtomicU64,
@@ -35,6 +37,8 @@ pub struct Broker {
     subscriptions_max: AtomicUsize,
     /// Sends messages to the other nodes of a cluster.
     relay: OnceLock<Arc<dyn Relay>>,
+    #[debug(skip)]
+    reach: OnceLock<FindReach>,
     /// The subscriber counts for the other nodes. Empty without a relay.
     pub journal: Journal,
     pub mirror: Mirror,
@@ -75,9 +79,9 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the number of receivers. A subscriber that exceeds its output limit is disconnected.
-    fn deliver(&mut self, subscribers: &Subscribers) -> usize {
+    fn deliver<'c>(&mut self, clients: impl Iterator<Item = &'c Arc<Client>>) -> usize {
         let mut receivers = 0;
-        for client in connected(subscribers) {
+        for client in clients {
             receivers += 1;
             let protocol = client.protocol();
             let (kind, parts) = (self.kind, self.parts);
@@ -124,19 +128,46 @@ impl Broker {
     /// Publishes to a channel and the patterns that match it. Returns the number of deliveries, one for each matching
     /// subscription.
     pub fn publish(&self, channel: &[u8], payload: &[u8]) -> usize {
+        let notification = split_channel(channel).zip(self.reach.get());
+        let reach = |client: &Client| notification.map(|((store, _), reach)| reach(client, store));
+        let (mut receivers, host) = self.deliver(channel, payload, |_, it| reach(it) != Some(Reach::Denied));
+        if let Some(((1.., parts), _)) = notification {
+            // A pattern that matches both names gets the message once.
+            let wants = |pattern: Option<&[u8]>, client: &Client| {
+                !pattern.is_some_and(|it| glob::matches(it, channel)) && reach(client) == Some(Reach::Home)
+            };
+            receivers += self.deliver(&parts.join(&b'0'), payload, wants).0;
+        }
+        self.audience.note(channel, host);
+        self.count(receivers)
+    }
+
+    /// Returns the number of deliveries, and the host of a subscriber. `wants` gets each subscription's pattern and client.
+    fn deliver(
+        &self,
+        channel: &[u8],
+        payload: &[u8],
+        wants: impl Fn(Option<&[u8]>, &Client) -> bool,
+    ) -> (usize, Option<IpAddr>) {
         let (mut receivers, mut host) = (0, None);
         if let Some(subscribers) = self.names(Topic::Channel).read().get(channel) {
             host = any_host(subscribers);
-            receivers += Message::new("message", &[channel, payload]).deliver(subscribers);
+            let clients = connected(subscribers).filter(|client| wants(None, client));
+            receivers += Message::new("message", &[channel, payload]).deliver(clients);
         }
         for (pattern, subscribers) in &*self.names(Topic::Pattern).read() {
             if glob::matches(pattern, channel) {
                 host = host.or_else(|| any_host(subscribers));
-                receivers += Message::new("pmessage", &[pattern, channel, payload]).deliver(subscribers);
+                let clients = connected(subscribers).filter(|client| wants(Some(pattern), client));
+                receivers += Message::new("pmessage", &[pattern, channel, payload]).deliver(clients);
             }
         }
-        self.audience.note(channel, host);
-        self.count(receivers)
+        (receivers, host)
+    }
+
+    /// Limits keyspace notifications to the subscribers that may use their store. Only the first call counts.
+    pub fn limit_notifications(&self, reach: impl Fn(&Client, usize) -> Reach + Send + Sync + 'static) {
+        self.reach.get_or_init(|| Box::new(reach));
     }
 
     /// Returns the number of receivers.
@@ -144,7 +175,7 @@ impl Broker {
         let shards = self.names(Topic::Shard).read();
         let receivers = shards
             .get(channel)
-            .map_or(0, |subscribers| Message::new("smessage", &[channel, payload]).deliver(subscribers));
+            .map_or(0, |all| Message::new("smessage", &[channel, payload]).deliver(connected(all)));
         drop(shards);
         self.count(receivers)
     }

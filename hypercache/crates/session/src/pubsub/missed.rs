@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use hypercache_data::value::glob;
 use serde::{Deserialize, Serialize};
 
+use crate::pubsub::notifications::split_channel;
 use crate::topics::Topic;
 
 /// If the names take more memory than this, every channel counts as missed.
@@ -21,6 +22,9 @@ pub struct Missed {
 
 impl Missed {
     pub fn add(&mut self, topic: Topic, channel: &[u8]) {
+        if let Some((1.., parts)) = split_channel(channel) {
+            self.add(topic, &parts.join(&b'0'));
+        }
         let names = if topic == Topic::Shard { &mut self.shard_channels } else { &mut self.channels };
         if self.bytes <= BYTES_MAX && !names.contains(channel) {
             self.bytes += channel.len() + NAME_BYTES;

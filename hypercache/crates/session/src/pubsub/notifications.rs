@@ -13,6 +13,25 @@ use crate::pubsub::Broker;
 use crate::pubsub::tracking::{Change, Tracking};
 use crate::topics::Topic;
 
+/// Which notifications of a store a subscriber gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    Denied,
+    Allowed,
+    /// The subscriber's user starts in this store, so it also gets them on the channels of database 0.
+    Home,
+}
+
+/// If a channel carries notifications: their store, and the parts of the name before and after its index.
+pub(super) fn split_channel(channel: &[u8]) -> Option<(usize, [&[u8]; 2])> {
+    if !channel.starts_with(b"__key") && !channel.starts_with(b"__subkey") {
+        return None;
+    }
+    let (before, rest) = channel.split_at(channel.iter().position(|byte| *byte == b'@')? + 1);
+    let (digits, after) = rest.split_at(rest.iter().position(|byte| !byte.is_ascii_digit())?);
+    Some((str::from_utf8(digits).ok()?.parse().ok()?, [before, after]))
+}
+
 /// Dispatches notices to subscribers and tracking clients. It is called while the keys' shards are locked, so each
 /// key's events are delivered in order.
 pub struct Notifier {
