@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypercache_base::memory_policy::fit::{Demand, Fit, Load, Loading, Measured, SMALL_BATCH_BYTES};
-use hypercache_base::memory_policy::{Commitment, fit};
+use hypercache_base::memory_policy::{Commitment, REPLACED_EXCESS, fit};
 use hypercache_config::units::Size;
 use hypercache_config::{Eviction, Store, ValueCompression};
 use hypercache_persistence_files::backup::inventory::{Inventory, NodeReport, StoreReport};
@@ -138,9 +138,11 @@ impl Estimate<'_> {
                 commitment(&report, &self.plan.stores, &stays);
             for (&index, &bytes) in &most {
                 let (store, held) = (self.plan.store(index), report.store(index).used_bytes);
-                let sizes = [least.get(&index).copied().unwrap_or(0), bytes];
-                let demand = data(sizes, if stays(index) { held } else { 0 }, held);
                 let limit = budgets.limit_of(store.max_memory);
+                // A restore of one store may exceed only its own limit, and only by `REPLACED_EXCESS`.
+                let floor = self.plan.only.map_or(0, |_| bytes.saturating_sub(REPLACED_EXCESS.of(limit)));
+                let sizes = [least.get(&index).copied().unwrap_or(0).max(floor), bytes];
+                let demand = data(sizes, if stays(index) { held } else { 0 }, held);
                 let setting = if limit < store.max_memory { "the scaled-down budget" } else { "max_memory" };
                 room.check(node, demand, &format!("{setting} of store {}", store.name), limit)?;
                 let reserved = room.reserved.entry(index).or_default();
@@ -152,7 +154,7 @@ impl Estimate<'_> {
                 let setting = "the shared memory, which the stores' budgets leave,";
                 room.check(
                     node,
-                    data(fixed, shared_fixed_bytes, held),
+                    data(fixed, shared_fixed_bytes, self.plan.only.map_or(held, |_| 0)),
                     setting,
                     budgets.shared_bytes().max(1),
                 )?;
