@@ -58,3 +58,28 @@ fn only_keys_that_can_be_evicted_borrow_unused_budget() {
     write(&mut jobs, "job:", 0..5 * KEYS_PER_MB);
     assert!(count(&mut pages, "page:", 0..4 * KEYS_PER_MB) < 2 * KEYS_PER_MB);
 }
+
+#[test]
+fn a_write_counts_against_the_store_that_it_reaches() {
+    let node = TestNode::configured("cache: {max_memory: 4MB, value_compression: no}");
+    run(&mut node.client(), "STORE CREATE jobs MAXMEMORY 3mb; STORE CREATE images");
+    let [mut jobs, mut images] = ["jobs", "images"].map(|store| client_of(&node, store));
+    assert!(!try_write(&mut images, "image:", 0..2 * KEYS_PER_MB).is_empty());
+    run(&mut jobs, "SET image:0 1");
+    for (client, to, is_full) in [(&mut jobs, "images", true), (&mut images, "jobs", false)] {
+        let script = format!("redis.call('SELECT','{to}') return redis.call('SET','scripted',1)");
+        let mut replies = vec![
+            client.text(&format!("COPY image:0 copy DB {to}")),
+            text(&client.command(&["EVAL", &script, "0"])),
+        ];
+        run(client, &format!("MULTI; SELECT {to}"));
+        replies.extend([client.text("SET queued 1"), client.text("EXEC")]);
+        let refusals =
+            replies.iter().filter(|reply| reply.starts_with("OOM") || reply.starts_with("EXECABORT"));
+        assert_eq!(refusals.count(), if is_full { 4 } else { 0 }, "{to}: {replies:?}");
+    }
+    assert_eq!(jobs.text("EXISTS copy scripted queued"), "3");
+    let script =
+        "redis.call('SET','first',1) redis.call('SELECT','images') return redis.call('SET','second',1)";
+    assert!(text(&jobs.command(&["EVAL", script, "0"])).starts_with("OOM"));
+}

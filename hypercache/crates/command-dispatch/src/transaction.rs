@@ -12,7 +12,7 @@ use hypercache_session::Session;
 use hypercache_session::pending_commit::PendingCommit;
 use hypercache_session::transaction::Transaction;
 use hypercache_session::watch::WatchList;
-use hypercache_store::Registry;
+use hypercache_store::{Registry, Selected, Store};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::connection::LimitReached;
 
@@ -81,6 +81,7 @@ pub fn queue(
         LimitReached { client, client_id, reason: "transaction" }.emit();
         Err(ReplyError::err(text))
     };
+    let selected = session.transaction.as_ref().and_then(|all| all.selected).unwrap_or(session.selected());
     let admitted = if runs_only_alone(call, admin) {
         Err(ReplyError::err("Command not allowed inside a transaction"))
     } else if session.link == 0 && queued >= QUEUED_MAX {
@@ -89,11 +90,11 @@ pub fn queue(
         full("too many bytes in one transaction")
     } else if let Some(Err(refused)) = session.transaction.as_ref().map(|all| all.check_memory(call.args)) {
         Err(refused.into())
-    } else if evicts_elsewhere(&engine.registry, session.store) {
+    } else if evicts_elsewhere(&engine.registry, selected.index) {
         // Only the leader can evict, so the leader checks the memory limit when it receives the transaction.
         Ok(None)
     } else {
-        match engine.evict_for(call, session) {
+        match engine.evict_in(selected, call, session) {
             // The commands that wait to be forwarded may free the memory.
             Err(_) if session.routing.outbox.is_some() => {
                 return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
@@ -107,6 +108,7 @@ pub fn queue(
     let effects = admitted?.unwrap_or_default();
     if let Some(transaction) = &mut session.transaction {
         transaction.push(call.command, call.args);
+        transaction.selected = selected_by(&engine.registry, call).or(transaction.selected);
     }
     note(session);
     reply.simple("QUEUED");
@@ -125,6 +127,13 @@ fn runs_only_alone(call: &Call<'_>, admin: &dyn Admin) -> bool {
         Run::Node(_) => flags.has_any(Flags::NO_MULTI.and(Flags::WRITE)),
         _ => flags.has(Flags::NO_MULTI),
     }
+}
+
+/// The store that a command selects, if it is a valid `SELECT`.
+#[inline]
+pub(crate) fn selected_by(registry: &Registry, call: &Call<'_>) -> Option<Selected> {
+    let is_select = matches!(call.command.spec.run, Run::Session(SessionCommand::Select));
+    is_select.then(|| registry.find(call.args.get(1)?))?.map(Store::selected)
 }
 
 /// Whether a store may evict keys, and another node may run the transaction.

@@ -10,10 +10,10 @@ use hypercache_command::{Call, Context, ReplyError};
 use hypercache_config::Eviction;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_session::Session;
-use hypercache_store::Store;
 use hypercache_store::admission::Arrival;
 use hypercache_store::eviction::Freed;
 use hypercache_store::registry::{LimitKind, LimitReached};
+use hypercache_store::{Selected, Store};
 use hypercache_telemetry::nanoseconds;
 
 use crate::Engine;
@@ -43,7 +43,7 @@ impl Engine {
                 cold_path();
                 context.add_effects(self.evict_for_growth(store, call, session).unwrap_or_default());
             }
-        } else if flags.has(Flags::RELOADS)
+        } else if flags.has_any(Flags::RELOADS.and(Flags::NAMES_DATABASE))
             || self.registry.streams().is_some()
             || !self.evictor.has_room(store, call.args.extent() as u64)
         {
@@ -70,12 +70,23 @@ impl Engine {
     /// an out-of-memory error if too little can be evicted.
     #[inline(always)]
     pub fn evict_for(&self, call: &Call<'_>, session: &Session) -> Result<Option<Effects>, ReplyError> {
+        self.evict_in(session.selected(), call, session)
+    }
+
+    /// As `evict_for`, for a command that will run with another store selected.
+    #[inline(always)]
+    pub fn evict_in(
+        &self,
+        selected: Selected,
+        call: &Call<'_>,
+        session: &Session,
+    ) -> Result<Option<Effects>, ReplyError> {
         let flags = call.command.spec.flags;
         if !flags.has(Flags::DENYOOM) && !flags.has(Flags::WRITE) {
             return Ok(None);
         }
-        // A dropped store is reported when the command runs. A transaction may have selected another store by then.
-        let Some(store) = self.registry.selected(session.selected()) else { return Ok(None) };
+        // A dropped store is reported when the command runs.
+        let Some(mut store) = self.registry.selected(selected) else { return Ok(None) };
         if !flags.has(Flags::DENYOOM) {
             let must_evict = self.registry.prepare_for_growth(store);
             return Ok(if must_evict { self.evict_for_growth(store, call, session) } else { None });
@@ -83,6 +94,10 @@ impl Engine {
         if flags.has(Flags::RELOADS) {
             cold_path();
             self.registry.admit_restore(store);
+        } else if flags.has(Flags::NAMES_DATABASE) {
+            cold_path();
+            let plan = call.command.spec.other_store.and_then(|plan| plan(call.args, &self.registry).ok()?);
+            store = plan.and_then(|(destination, _)| self.registry.get(destination)).unwrap_or(store);
         }
         let (effects, reached) = self.evict(store, call, session);
         match reached {

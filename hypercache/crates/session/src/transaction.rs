@@ -4,6 +4,7 @@ use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Refused};
 use hypercache_command::Command;
 use hypercache_resp::args::Span;
 use hypercache_resp::{Args, OwnedArgs};
+use hypercache_store::Selected;
 
 #[derive(Clone)]
 pub struct Queued {
@@ -18,6 +19,8 @@ pub struct Transaction {
     pub bytes: usize,
     /// A command could not be queued, so `EXEC` will abort.
     pub has_failed: bool,
+    /// The store that the queued commands have selected, if they have.
+    pub selected: Option<Selected>,
 }
 
 impl Transaction {

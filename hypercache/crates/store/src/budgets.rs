@@ -117,6 +117,7 @@ impl Registry {
             store.limit_bytes.store(budgets.limit_of(store.rules.load().max_memory), Relaxed);
         }
         self.ledger.reserved.store(budgets.reserved_bytes, Relaxed);
+        self.mark_fixed_bytes();
     }
 
     /// The memory that the stores without a budget hold and cannot evict. Takes no lock.
@@ -175,7 +176,7 @@ impl Registry {
         })
     }
 
-    /// Records what each store held while the shared memory still had room. The eviction thread calls this.
+    /// Records what each store held while the shared memory still had room. The eviction thread repeats this.
     pub(crate) fn mark_fixed_bytes(&self) {
         let limit = self.shared_limit_bytes();
         for store in self.all().filter(|store| store.evicts() && store.uses_shared_memory()) {

@@ -228,11 +228,13 @@ impl Dispatch {
         call: &Call<'_>,
         session: &Session,
     ) -> Result<(Effects, Reservation<'static>), ReplyError> {
+        let mut selected = session.selected();
         let mut eviction_effects =
             transaction.queued.iter().try_fold(Effects::default(), |mut eviction_effects, queued| {
                 let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
-                let evicted =
-                    self.engine.evict_for(&inner, session).map_err(|error| error.aborting_transaction())?;
+                selected = crate::transaction::selected_by(&self.engine.registry, &inner).unwrap_or(selected);
+                let evicted = self.engine.evict_in(selected, &inner, session);
+                let evicted = evicted.map_err(|error| error.aborting_transaction())?;
                 eviction_effects.add(evicted.unwrap_or_default());
                 Ok::<_, ReplyError>(eviction_effects)
             })?;

@@ -29,7 +29,7 @@ use hypercache_session::timing::Stopwatch;
 use hypercache_session::{Session, Slot};
 use hypercache_store::Store;
 use hypercache_store::pause_points::Point;
-use hypercache_store::registry::LimitReached;
+use hypercache_store::registry::{LimitKind, LimitReached};
 use hypercache_telemetry::nanoseconds;
 use parking_lot::MutexGuard;
 
@@ -466,8 +466,11 @@ impl<'a> ScriptHost<'a, '_, '_> {
             let admitted = read_only::admit(&self.dispatch.engine.registry, call, self.session);
             admitted.map_err(|error| error.to_string())?;
         }
-        let needs_memory = spec.flags.has(Flags::DENYOOM) && !self.rules.allow_oom && !running.has_written();
-        if needs_memory && self.refuses_write() {
+        let is_refused = || match self.session.store == self.home && spec.other_store.is_none() {
+            true => !running.has_written() && self.refuses_write(),
+            false => self.refuses_write_elsewhere(call, running.has_written()),
+        };
+        if spec.flags.has(Flags::DENYOOM) && !self.rules.allow_oom && is_refused() {
             return Err(error::OUT_OF_MEMORY.to_string());
         }
         Ok(())
@@ -480,6 +483,21 @@ impl<'a> ScriptHost<'a, '_, '_> {
             reached.report_refusal(store);
         }
         true
+    }
+
+    /// As `refuses_write`, for a write that may go to another store than the script began in. As in Redis, the node's
+    /// limits do not stop a script that `has_written`. A store's own limit stops only its first write to that store.
+    #[cold]
+    fn refuses_write_elsewhere(&self, call: &Call<'_>, has_written: bool) -> bool {
+        let registry = &self.dispatch.engine.registry;
+        let plan = call.command.spec.other_store.and_then(|plan| plan(call.args, registry).ok()?);
+        let index = plan.map_or(self.session.store, |(destination, _)| destination);
+        let Some(store) = registry.get(index) else { return false };
+        let is_first = !self.written.iter().any(|place| place.store == index);
+        let applies = |it: &LimitReached| {
+            !has_written || is_first && matches!(it.reason, LimitKind::Store | LimitKind::Shared)
+        };
+        registry.limit_reached(store).filter(applies).inspect(|it| it.report_refusal(store)).is_some()
     }
 
     /// Creates the unused databases that a command names. A script cannot be held and run again, so this call blocks.

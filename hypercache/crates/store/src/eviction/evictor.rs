@@ -108,12 +108,18 @@ impl Evictor {
     pub fn evict_loaded(&self, bytes: u64, now: UnixMillis) -> u64 {
         let (mut freed, has_policy) = (Freed::default(), |store: &Store, _: usize| store.policy().is_some());
         let registry = &*self.registry;
-        // What the other stores hold beyond the shared memory is no reason to evict from a budget.
-        let shared = registry.shared_fixed_bytes().min(registry.budgets().shared_bytes());
-        let room = registry.used_bytes().saturating_sub(bytes + shared);
+        let budgets = registry.budgets();
+        // The budgets shrink as the capacity does, unless other stores hold more than their part.
+        let room = if registry.shared_fixed_bytes() > budgets.shared_bytes() {
+            budgets.reserved_bytes
+        } else {
+            let kept = registry.used_bytes().saturating_sub(bytes) as f64 / budgets.capacity_bytes as f64;
+            (kept * budgets.reserved_bytes as f64) as u64
+        };
+        // This includes the stores without a budget.
+        let is_over = |store: &Store| store.census().total_bytes() as u64 > store.limit_bytes();
         while freed.bytes < bytes {
-            let shares =
-                self.shares_where(|store| !store.has_budget() || registry.exceeds_share(store, room));
+            let shares = self.shares_where(|store| is_over(store) || registry.exceeds_share(store, room));
             let left = bytes - freed.bytes;
             if self.free_from((&shares, Some(&has_policy)), left, u32::MAX, now, &mut freed) != End::Later {
                 break;
