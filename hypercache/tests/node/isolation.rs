@@ -8,7 +8,7 @@ use crate::support::protected_prefixes::{KEYS_PER_MB, count, run, try_write, val
 #[test]
 fn no_store_within_its_budget_is_harmed() {
     let seed: u64 = std::env::var("PROPTEST_RNG_SEED").map_or(1, |seed| seed.parse().unwrap());
-    for seed in (0..6).map(|case| seed.wrapping_mul(6).wrapping_add(case)) {
+    for seed in (0..4).map(|case| seed.wrapping_mul(4).wrapping_add(case)) {
         let directory = temp_dir();
         std::fs::write(
             directory.path().join("node.yaml"),

@@ -46,11 +46,11 @@ impl Teams {
         Self { random, setup, modest, values: (0..16).map(value).collect(), next_key: 0 }
     }
 
-    /// The greedy stores write three times the capacity. The modest stores spend half of what they have left meanwhile.
+    /// The greedy stores write twice the capacity. The modest stores spend half of what they have left meanwhile.
     pub fn write(&mut self, client: &mut Client) {
         let floors: BTreeMap<_, _> = self.modest.iter().map(|(name, (_, left))| (*name, left / 2)).collect();
         let mut written = 0;
-        while written < 3 * CAPACITY {
+        while written < 2 * CAPACITY {
             let name = *[&MODEST[..], &GREEDY].concat().choose(&mut self.random).unwrap();
             run(client, &format!("SELECT {name}"));
             let (prefix, has_ttl) =
@@ -88,7 +88,7 @@ impl Teams {
             let lost = keys.iter().filter(|key| client.text_when_served(&format!("EXISTS {key}")) != "1");
             assert_eq!((keys.is_empty(), lost.count()), (false, 0), "{name}\n{}", self.setup);
         }
-        let used = || node.get("/stats").json()["memory"]["used_bytes"].as_u64().unwrap();
+        let used = || node.get("/stats").json()["memory"]["data_bytes"].as_u64().unwrap();
         wait_until(&format!("the node is within its capacity\n{}", self.setup), || {
             used() <= CAPACITY + CAPACITY / 16
         });

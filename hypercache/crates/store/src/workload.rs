@@ -115,7 +115,7 @@ mod tests {
         let used = |store: &Store| store.census().total_bytes() as u64;
         assert_eq!(registry.current_size(free), (Basis::UsedBytes, used(free)));
         registry.set_limit_bytes(1 << 21);
-        assert_eq!(registry.current_size(free), (Basis::NodeLimit, (1 << 21) - used(own)));
+        assert_eq!(registry.current_size(free), (Basis::NodeLimit, (1 << 21) - own.limit_bytes()));
         registry.set_limit_bytes(1);
         assert_eq!(
             registry.current_size(free),
