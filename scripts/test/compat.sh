@@ -22,6 +22,7 @@ Suites (default: all):
   unsharded      the two suites above on an unsharded cluster, through a node that is not the leader
   failover       BullMQ on such a cluster while its leader is killed; prints the outage
   protected      Celery and BullMQ in a full LRU cache with no-evict-prefixes, across a failover and a restart
+  teams          Express, Django and Celery move from three Redis servers into one cluster, which then fails over
   sentinel       the Sentinel clients of redis-py, ioredis, go-redis and Lettuce, with a killed leader
   roles          Nchan, Valkey GLIDE and Redisson's replicated mode through a failover; runs only if named
   django         django-redis on database 1 of a node, a sharded cluster and an unsharded cluster
@@ -49,12 +50,12 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console) wanted+=("$argument") ;;
-    redisson | sidekiq | unsharded | failover | protected | sentinel | hooks | console-drill | search | roles) wanted+=("$argument") ;;
+    redisson | sidekiq | unsharded | failover | protected | teams | sentinel | hooks | console-drill | search | roles) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "test.sh compat: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover protected sentinel django cli cluster console hooks)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover protected teams sentinel django cli cluster console hooks)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -142,6 +143,12 @@ run_failover() {
 
 prepare_protected() { prepare_applications; }
 run_protected() { scripts/lib/python.sh "$clients/applications/protected_jobs.py" "$node" "$home"; }
+
+prepare_teams() {
+  prepare_applications
+  prepare_django
+}
+run_teams() { scripts/lib/python.sh "$clients/applications/teams.py" "$node" "$home"; }
 
 prepare_sentinel() {
   prepare_redis_py
@@ -289,7 +296,7 @@ needs() { # suite
     unsharded) echo "$python $node sidekiq" ;;
     applications | failover | protected) echo "$python $node" ;;
     sentinel) echo "$python $node go $java" ;;
-    hooks) echo "$python $node redis-server" ;;
+    hooks | teams) echo "$python $node redis-server" ;;
     cli) echo redis-cli redis-benchmark curl ;;
     cluster) echo "$python $node redis-cli curl" ;;
     console | console-drill) echo "$node chromium python3" ;;
