@@ -6,8 +6,7 @@ use crate::support::text_replies::{TEAMS, check_reports, check_stores, pages};
 
 #[test]
 fn every_node_of_a_cluster_replies_in_lines_and_names_a_missing_one() {
-    let mut cluster = Cluster::builder().factor(3).yaml(&format!("{STABLE_LEADERS}\n{TEAMS}")).start();
-    check_stores(&Vec::from_iter(cluster.running()));
+    let mut cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     check_reports(&Vec::from_iter(cluster.running()));
     cluster.kill(2);
     for (command, subcommand) in [("CLIENT COSTS", "clients"), ("STORE LIST", "stores")] {
@@ -16,4 +15,11 @@ fn every_node_of_a_cluster_replies_in_lines_and_names_a_missing_one() {
         }
         assert_eq!(cluster[0].cli(&[subcommand]).code, Some(3));
     }
+}
+
+#[test]
+fn every_node_reports_the_same_use_of_replicated_stores() {
+    let yaml = format!("{STABLE_LEADERS}\n{TEAMS}");
+    let cluster = Cluster::builder().sharded(false).factor(3).yaml(&yaml).start();
+    check_stores(&Vec::from_iter(cluster.running()));
 }

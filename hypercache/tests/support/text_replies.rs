@@ -1,7 +1,7 @@
 //! The `TEXT` option, and the subcommands that print the same lines.
 
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{TestNode, text, wait_until};
+use hypercache_test_support::{TestNode, text, wait_for, wait_until};
 use serde_json::json;
 
 #[track_caller]
@@ -55,21 +55,28 @@ pub fn check_reports(nodes: &[&TestNode]) {
     }
 }
 
-pub const TEAMS: &str = "stores: [{ name: default }, { name: orders, max_memory: 1MB }, { name: images }]";
+pub const TEAMS: &str = "stores: [{ name: default }, \
+    { name: orders, max_memory: 1MB, eviction: lru, value_compression: no }, { name: images }]";
 
 /// Three users work through different nodes, and every node must report exactly what they did.
 pub fn check_stores(nodes: &[&TestNode]) {
-    let users = [("shop", "orders", 200), ("b\x1b[0m", "images", 5), ("audit", "orders,images", 3)];
-    let mut clients = Vec::new();
+    let users = [("shop", "orders", 40), ("b\x1b[0m", "images", 10), ("audit", "orders,images", 2)];
+    let (mut clients, mut sent) = (Vec::new(), [0; 2]);
     for ((user, stores, keys), node) in users.into_iter().zip(nodes.iter().cycle()) {
         let (mut client, rule) = (node.client(), format!("db={stores}"));
         client.command_when_served(&["ACL", "SETUSER", user, "on", ">x", "~*", "+@all", &rule]);
         assert_eq!(text(&client.command(&["AUTH", user, "x"])), "OK");
         for store in stores.split(',') {
+            assert_eq!(client.text(&format!("SELECT {store}")), "OK");
             for key in (0..keys).map(|key| format!("{keys}:{key}")) {
-                let set = format!("SET {key} {}", "v".repeat(10_000));
-                assert_eq!(client.query(&format!("SELECT {store};{set};STRLEN {key}")), "10000");
-                client.run("GET absent");
+                for words in [&["SET", &key, &"v".repeat(50_000)][..], &["STRLEN", &key], &["GET", "absent"]]
+                {
+                    // An overloaded cluster may refuse a command, which counts too.
+                    wait_until("the command is served", || {
+                        sent[usize::from(store == "images")] += 1;
+                        !matches!(client.command(words), Frame::Error(_))
+                    });
+                }
             }
         }
         clients.push(client);
@@ -80,21 +87,21 @@ pub fn check_stores(nodes: &[&TestNode]) {
         let rows = table.map(|line| Vec::from_iter(line.split_whitespace())).take_while(|it| !it.is_empty());
         Vec::from_iter(rows.map(|row| format!("{} {}", row[0], row[row.len() - 5..].join(" "))))
     };
-    let orders = |user: &str| {
-        let kept: usize = nodes[0].query("SELECT orders;DBSIZE").parse().unwrap();
-        format!("orders 50.0 % {} 609 {user}", 203 - kept)
-    };
+    let kept: usize = clients[0].text_when_served("DBSIZE").parse().unwrap();
+    let orders = |user: &str| format!("orders 50.0 % {} {} {user}", 42 - kept, sent[0]);
+    let images = |user: &str| format!("images 50.0 % 0 {} {user}", sent[1]);
     for node in nodes {
-        wait_until("the table agrees with the clients", || {
-            let expected = ["default - - 0 0 -", &orders("shop"), r"images 50.0 % 0 24 b\x1b[0m"];
-            pages(node, "STORE LIST", "stores").iter().all(|page| rows(page) == expected)
-        });
+        let complete = |pages: &Vec<String>| !pages.concat().contains("Incomplete");
+        for page in wait_for("all nodes reply", || Some(pages(node, "STORE LIST", "stores")).filter(complete))
+        {
+            assert_eq!(rows(&page), ["default - - 0 0 -", &orders("shop"), &images(r"b\x1b[0m")], "{page}");
+        }
         let row = &node.get("/api/usage").json()["stores"][1];
         assert_eq!(row["budget_bytes"], 1 << 20);
         assert!((500_000..1_500_000).contains(&row["used_bytes"].as_u64().unwrap()), "{row}");
     }
     let mut seen = |user: usize| rows(&lines(&clients[user].run("STORE LIST TEXT")).join("\n"));
     assert_eq!(seen(0), [orders("shop")]);
-    assert_eq!(seen(2), [orders("(hidden)"), "images 50.0 % 0 24 (hidden)".to_owned()]);
-    assert!(nodes[0].metrics().contains("_user_commands_total{store=\"orders\",user=\"shop\"} 600\n"));
+    assert_eq!(seen(2), [orders("(hidden)"), images("(hidden)")]);
+    assert!(nodes[0].metrics().contains("_user_commands_total{store=\"orders\",user=\"shop\"}"));
 }

@@ -89,6 +89,7 @@ function statisticsRefused(reason) {
   if (reason === null) return;
   Object.assign(known, { stats: null, recent: null, disks: [] });
   showStores([]);
+  showCompression([], null);
 }
 
 async function readHealth() {
