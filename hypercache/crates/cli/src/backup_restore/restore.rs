@@ -19,7 +19,7 @@ use crate::backup_restore::estimate::{Estimate, Selection};
 use crate::backup_restore::pipeline::Pipeline;
 use crate::backup_restore::plan::Plan;
 use crate::backup_restore::reservation::Reservation;
-use crate::backup_restore::room::Room;
+use crate::backup_restore::room::{Room, present_stores};
 use crate::backup_restore::survey::{SLOT_BYTES, Survey, has_expired, is_large, parts};
 use crate::backup_restore::{Options, settings, summary};
 
@@ -141,13 +141,12 @@ fn make_plan(survey: &Survey, target: &Inventory, options: &Options) -> Result<P
 
 /// Warns about each memory limit that the restored data exceeds, which a low estimate can cause.
 fn warn_of_excess(target: &Inventory) {
-    let stores: Vec<_> =
-        target.catalog.stores.iter().filter_map(|it| Some((it.index, it.parse().ok()?))).collect();
+    let stores = present_stores(target);
     for (node, report) in &target.nodes {
         let of_stores = stores.iter().map(|(index, store)| {
             (format!("max_memory of store {}", store.name), store.max_memory, report.store(*index).used_bytes)
         });
-        let total: u64 = stores.iter().map(|(index, _)| report.store(*index).used_bytes).sum();
+        let total: u64 = stores.keys().map(|index| report.store(*index).used_bytes).sum();
         for (setting, limit, used) in
             of_stores.chain([("cache.max_memory".to_owned(), report.max_memory, total)])
         {

@@ -55,6 +55,11 @@ type Shares<'a> = BTreeMap<&'a str, BTreeMap<usize, u64>>;
 /// Whether the present keys of the store at an index stay.
 type Stays<'a> = &'a dyn Fn(usize) -> bool;
 
+/// The target's stores before any change, by index.
+pub(super) fn present_stores(target: &Inventory) -> BTreeMap<usize, Store> {
+    target.catalog.stores.iter().filter_map(|it| Some((it.index, it.parse().ok()?))).collect()
+}
+
 /// The report has the budgets of the stores that a partial inventory leaves out.
 fn budget_of(stores: &BTreeMap<usize, Store>, index: usize, report: &StoreReport) -> u64 {
     stores.get(&index).map_or(report.max_memory, |store| store.max_memory)
@@ -75,8 +80,7 @@ fn commitment(node: &NodeReport, stores: &BTreeMap<usize, Store>, stays: Stays<'
 impl Plan {
     /// Checks the planned budgets, as the target will.
     pub(super) fn check_budgets(&self, target: &Inventory, stays: Stays<'_>) -> Result<(), String> {
-        let present =
-            target.catalog.stores.iter().filter_map(|it| Some((it.index, it.parse().ok()?))).collect();
+        let present = present_stores(target);
         target.nodes.iter().try_for_each(|(name, node)| {
             let checked = commitment(node, &self.stores, stays).check(commitment(node, &present, stays));
             checked.map_err(|reason| {
@@ -150,14 +154,12 @@ impl Estimate<'_> {
             }
             let fixed = [&least, &most].map(|sizes| self.shared_fixed_bytes(sizes));
             if budgets.reserved_bytes > 0 && fixed[1] > 0 {
-                let held = commitment(&report, &self.plan.stores, &|_| true).shared_fixed_bytes;
+                let now = commitment(&report, &present_stores(target), &|_| self.plan.only.is_none());
+                let shared = budgets.shared_bytes().max(1);
+                let held =
+                    shared.saturating_add(now.shared_fixed_bytes.saturating_sub(now.budgets.shared_bytes()));
                 let setting = "the shared memory, which the stores' budgets leave,";
-                room.check(
-                    node,
-                    data(fixed, shared_fixed_bytes, self.plan.only.map_or(held, |_| 0)),
-                    setting,
-                    budgets.shared_bytes().max(1),
-                )?;
+                room.check(node, data(fixed, shared_fixed_bytes, held), setting, shared)?;
             }
             let kept = report.stores.iter().filter(|(index, _)| stays(**index));
             let mut staying: u64 = kept.clone().map(|(_, it)| it.used_bytes).sum();

@@ -7,6 +7,7 @@ use hypercache_persistence_files::backup::catalog::Settings;
 use hypercache_persistence_files::backup::inventory::Inventory;
 
 use crate::backup_restore::plan::{Plan, is_session_store};
+use crate::backup_restore::room::present_stores;
 use crate::backup_restore::survey::Survey;
 
 const MAX_MEMORY: &str = "maxmemory";
@@ -150,7 +151,7 @@ pub(super) fn checked<T>(
         .retain(|name, value| !OF_ACCESS.contains(&name.as_str()) && present.get(name) != Some(&*value));
     let Some(text) = settings.parameters.get(MAX_MEMORY) else { return Ok((check(target)?, settings)) };
     let limit @ Size(bytes) = text.parse()?;
-    let budgets: u64 = target.catalog.stores.iter().filter_map(|it| Some(it.parse().ok()?.max_memory)).sum();
+    let budgets: u64 = present_stores(target).values().map(|it| it.max_memory).sum();
     if !(1..budgets).contains(&bytes)
         && target.nodes.values().all(|node| [0, bytes].contains(&node.max_memory))
     {

@@ -11,7 +11,7 @@ use crate::prefixes::Pattern;
 use crate::remedies::Advisor;
 use crate::remedies::scope::literal_prefix;
 use crate::rules::shifts::listed;
-use crate::rules::{Finding, parts_of};
+use crate::rules::{Culprit, Finding, parts_of};
 
 /// The keys that cannot be evicted may take at most this share of their store. A finding warns about a larger share.
 const SHARE_MAX: f64 = 0.5;
@@ -64,7 +64,10 @@ pub(super) fn harms_cache(finding: &Finding) -> bool {
 
 /// The parts of an incident whose culprit is an evicted pattern, other than the pattern that fills the store.
 fn losses(finding: &Finding) -> impl Iterator<Item = &Finding> {
-    let is_filler = |it: &Finding| finding.is_due_to_writes && it.culprit.text() == finding.actor.pattern;
+    let is_filler = |it: &Finding| {
+        finding.is_due_to_writes
+            && it.culprit == Culprit::Pattern(finding.actor.store.clone(), finding.actor.pattern.clone())
+    };
     let all = std::iter::once(finding).chain(&finding.symptoms);
     all.filter(move |it| it.kind == Kind::DataEvicted && !is_filler(it))
 }
@@ -105,7 +108,8 @@ impl Advisor<'_> {
     }
 
     pub(super) fn protection(&self, finding: &Finding) -> Option<Protection> {
-        let store = finding.culprit.store()?;
+        // The pattern that fills the memory may be in another store.
+        let store = &*self.evicted(finding).next()?.store;
         let previous = self.protected(store)?;
         let mut prefixes = previous.clone();
         for pattern in self.evicted(finding).filter(|it| it.store == store && self.full_size(it) > 0.0) {

@@ -20,7 +20,7 @@ use crate::rules::newcomers::ESTABLISHED_SECONDS;
 use crate::rules::past::Past;
 use crate::rules::patterns::written_by;
 use crate::rules::shifts::listed;
-use crate::rules::{Culprit, Finding, Nodes, queues, rivals};
+use crate::rules::{Culprit, Finding, Nodes, parts_of, queues, rivals};
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -179,7 +179,8 @@ fn short_store(finding: &Finding, nodes: &Nodes, patterns: &[Pattern]) -> Option
     }
     if finding.kind == Kind::PoorHitRatio || finding.measure == Some(Measure::Misses) {
         let pattern = finding.keys(patterns)?;
-        return (pattern.miss_reason() == Figure::MissesEvicted).then(|| pattern.store.clone());
+        let is_full = parts_of(nodes, &pattern.store).any(|it| it.rejects_writes);
+        return (is_full || pattern.miss_reason() == Figure::MissesEvicted).then(|| pattern.store.clone());
     }
     finding.culprit.store().filter(|_| SHORTAGES.contains(&finding.kind)).map(str::to_owned)
 }
