@@ -32,8 +32,11 @@ impl Migration<'_> {
             if let Some("connected" | "sync") = link.text("master_link_state")
                 && let Some(followed) = followed_address(&link)
             {
-                // Add the guard, in case a plain `REPLICAOF` created the link.
-                self.target.call(["REPLICAOF", &followed.host, &followed.port.to_string(), "GUARD"])?;
+                // Add the guard, in case a plain `REPLICAOF` created the link. A link with a route has it already,
+                // and if that has just ended, this command would replace all stores.
+                if self.route.is_none() {
+                    self.target.call(["REPLICAOF", &followed.host, &followed.port.to_string(), "GUARD"])?;
+                }
                 return Ok(());
             }
             self.check_no_loss()?;

@@ -42,6 +42,8 @@ pub(super) struct State {
     pub primary: Option<(String, u16)>,
     /// None if all stores follow. It has a meaning only with a `primary`; see `route()`.
     pub route: Option<Route>,
+    /// Where the stored form of a route has `primary`. 0.5.0 ignores the route, and would replace all stores.
+    pub routed_primary: Option<(String, u16)>,
     /// The function libraries that a link with a route has added, by name. It may replace only these.
     pub libraries: BTreeSet<Vec<u8>>,
     /// Increases with each new link or owner. Only a link with this number may write.
@@ -116,12 +118,19 @@ impl State {
 
     pub(super) fn of(metadata: &ClusterMetadata) -> Self {
         let Some(entry) = metadata.shared.settings.entries.get(SETTING) else { return Self::default() };
-        let state = entry.value.as_deref().and_then(|text| serde_json::from_str(text).ok());
+        let state = entry.value.as_deref().and_then(|text| Self::from_json(text.as_bytes()).ok());
         Self { revision: entry.revision, ..state.unwrap_or_default() }
     }
 
+    fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        let mut state: Self = serde_json::from_slice(json)?;
+        Ok(Self { primary: state.routed_primary.take().or(state.primary), ..state })
+    }
+
     fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("the state has only plain fields")
+        let mut stored = self.clone();
+        stored.routed_primary = stored.primary.take_if(|_| self.route.is_some());
+        serde_json::to_string(&stored).expect("the state has only plain fields")
     }
 
     fn read(directory: &Path) -> io::Result<Self> {
@@ -130,7 +139,7 @@ impl State {
         let Some(bytes) = if_found(std::fs::read(&path)).map_err(explain)? else {
             return Ok(Self::default());
         };
-        serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))
+        Self::from_json(&bytes).map_err(|error| explain(error.into()))
     }
 
     fn write(&self, directory: &Path) -> io::Result<()> {

@@ -24,9 +24,9 @@ use hypercache_persistence_files::DataDir;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::redis_files::{Command, Progress, Record, RedisFiles, Torn};
 use hypercache_resp::{Protocol, ReplyWriter};
-use hypercache_store::Registry;
 use hypercache_store::admission::Arrival;
 use hypercache_store::clock::unix_millis;
+use hypercache_store::{Registry, Store};
 use hypercache_telemetry::Telemetry;
 
 use crate::offline::first_import::receipt;
@@ -77,7 +77,7 @@ pub fn import_with(
     if options.checks_room {
         capacity::check_room(&state.registry)?;
     }
-    transfer.warnings.extend(exceeded_limits(&state.registry));
+    transfer.warnings.extend(exceeded_limits(&state.registry, None));
     (options.progress)("saving", 0, 0);
     save(&state, &directory)?;
     Ok(transfer)
@@ -95,16 +95,18 @@ pub(super) fn check_empty(directory: &Path) -> Result<(), TransferError> {
 }
 
 /// A warning for each data limit that the imported keys exceed. Like Redis, a node loads them all and evicts afterwards.
-pub(super) fn exceeded_limits(registry: &Registry) -> Vec<String> {
-    let stores = registry.all().map(|store| {
-        let limit = store.limit_bytes();
-        (format!("max_memory of store {}", store.name()), store.approximate_bytes(limit), limit)
-    });
+/// With `only`, these are the limits that apply to that store.
+pub(super) fn exceeded_limits(registry: &Registry, only: Option<&Store>) -> Vec<String> {
+    let stores =
+        registry.all().filter(|store| only.is_none_or(|it| it.index() == store.index())).map(|store| {
+            let limit = store.limit_bytes();
+            (format!("max_memory of store {}", store.name()), store.approximate_bytes(limit), limit)
+        });
     let total = ("cache.max_memory".to_owned(), registry.used_bytes(), registry.limit_bytes());
     let shared = registry.shared_limit_bytes().max(1);
     let shared = ("the shared memory".to_owned(), registry.shared_fixed_bytes(), shared);
     let exceeded = stores
-        .chain([shared, total])
+        .chain([shared, total].into_iter().filter(|_| !only.is_some_and(Store::has_budget)))
         .filter(|(_, used, limit)| fit::check(Demand::Exact(*used), *limit).is_err());
     let warning = |(setting, used, limit): (String, u64, u64)| {
         let (used, limit) = (Size(used.next_multiple_of(1 << 20)), Size(limit));

@@ -121,7 +121,7 @@ fn fill(
         return Err(refused(format!("{torn}; use --allow-partial to import the commands before it")));
     }
     registry.finish_loading();
-    exceeded_limits(registry).pop().map_or(Ok(()), |excess| Err(refused(excess)))?;
+    exceeded_limits(registry, Some(store)).pop().map_or(Ok(()), |excess| Err(refused(excess)))?;
     for code in &contents.libraries {
         state.scripting.load_library(code).map_err(TransferError::Function)?;
     }

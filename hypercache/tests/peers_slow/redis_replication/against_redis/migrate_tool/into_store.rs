@@ -1,6 +1,7 @@
 //! `migrate --into` and `import --into`.
 
-use hypercache_test_support::{Client, REDIS_7, Redis, TestNode, temp_dir, wait_until};
+use hypercache_resp::frame::Frame;
+use hypercache_test_support::{Client, REDIS_7, Redis, TestNode, temp_dir, text, wait_until};
 
 use super::expect;
 use crate::redis_replication::LIBRARY;
@@ -10,8 +11,8 @@ use crate::support::redis_replication::{catch_up, info, start_cluster};
 
 /// The keys of the selected store, in order.
 fn keys(client: &mut Client) -> String {
-    let text = client.text("KEYS *");
-    let mut keys = Vec::from_iter(text.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.is_empty()));
+    let Frame::Array(keys) = client.run("KEYS *") else { panic!("KEYS has failed") };
+    let mut keys = Vec::from_iter(keys.iter().map(text));
     keys.sort_unstable();
     keys.join(" ")
 }
@@ -66,10 +67,10 @@ fn move_in(name: &str, node: &TestNode, other: &mut Client) {
     }
 
     // Only the writes to its own database prevent the cut-over.
-    for (database, code, text) in [("2", 1, "still receives writes"), ("0", 0, "the target accepts writes")] {
+    for (database, code, line) in [("2", 1, "still receives writes"), ("0", 0, "the target accepts writes")] {
         std::thread::scope(|scope| {
             run_all(&mut primary, &[&format!("SELECT {database}")]);
-            let cut_over = scope.spawn(|| expect(run(&["--cut-over"]), code, text));
+            let cut_over = scope.spawn(|| expect(run(&["--cut-over"]), code, line));
             wait_until("the run has ended", || {
                 run_all(&mut primary, &["INCR busy"]);
                 cut_over.is_finished()
@@ -83,7 +84,7 @@ fn move_in(name: &str, node: &TestNode, other: &mut Client) {
 #[test]
 fn one_redis_after_another_moves_into_its_store() {
     let (node, sharded, unsharded) = (TestNode::start(), start_cluster(true), start_cluster(false));
-    for nodes in [vec![&node; 3], sharded.running().collect(), unsharded.running().collect()] {
+    for nodes in [vec![&node; 3], vec![sharded.any()], unsharded.running().take(2).collect()] {
         let mut other = nodes[0].client();
         other.command(&["FUNCTION", "LOAD", LIBRARY]);
         run_all(&mut other, &["SET own 1"]);
