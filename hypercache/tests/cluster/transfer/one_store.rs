@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use hypercache_test_support::{Cluster, StopOnDrop, TestNode, temp_dir};
+use hypercache_test_support::{Cluster, STABLE_LEADERS, StopOnDrop, TestNode, temp_dir};
 
 use crate::support::cluster::transfer::data::{DATABASES, assert_same, fill, image, run};
 use crate::support::cluster::transfer::{fails, setting, succeeds, url};
@@ -19,7 +19,7 @@ fn team(place: &Path, node: &TestNode, rules: &str) -> String {
 
 #[test]
 fn a_team_restores_its_store_and_no_other() {
-    let builder = Cluster::builder;
+    let builder = || Cluster::builder().yaml(STABLE_LEADERS);
     for options in [builder().standalone().size(1), builder().factor(2), builder().factor(3).sharded(false)] {
         let (cluster, work) = (options.start(), temp_dir());
         let (place, node, mut client) = (work.path(), &cluster[0], cluster[0].client());
