@@ -24,6 +24,7 @@ mod hostile;
 mod huge_pages;
 mod import;
 mod incidents;
+mod isolation;
 mod key_privacy;
 mod lifecycle;
 mod limits;
