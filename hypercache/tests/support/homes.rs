@@ -5,7 +5,7 @@ use hypercache_test_support::{TestNode, text, wire};
 
 const DENIED: &str = "NOPERM No permissions to access database";
 const NO_HOME: &str = "NOPERM No permissions to access database: none of the user's stores exists";
-const TEAM: &str = "on >pw ~* &* +@all -@admin -function";
+const TEAM: &str = "on >pw ~* &* +@all -@admin -function -migrate";
 
 /// The key `k` holds the name of its store.
 pub fn start_in_own_stores(node: &TestNode) {
@@ -28,7 +28,7 @@ fn check_rules(node: &TestNode) {
         ("~* +@all db=0,shop", "default", "default"),
         ("+ping (~* +@all db=blog) (~* +@read db=shop)", "blog", "blog"),
         ("~* +get db=db3,shop", "(nil)", r#"{"result":null}"#),
-        ("~* +@all db=later", NO_HOME, NO_HOME),
+        ("~* +@all db=later (~* +get db=blog)", NO_HOME, NO_HOME),
     ] {
         assert_eq!(node.query(&format!("ACL SETUSER app reset on >pw {rules}")), "OK");
         let request = node.request("POST", "/api/command").basic_auth("app", "pw");
@@ -65,6 +65,7 @@ fn check_connections(node: &TestNode) {
     assert_eq!(shop.query("EXEC"), "OK\nshop");
     let get = |path| node.request("GET", path).basic_auth("shop", "pw").send();
     assert_eq!(get("/api/cache/k").json()["value"], "shop");
+    node.query("ACL SETUSER shop reset on >pw (~* &* +@all db=shop)");
     assert!(get("/api/cache/k?store=typo").text().contains("existing stores: shop\""));
 }
 
@@ -89,8 +90,9 @@ fn check_notifications(node: &TestNode) {
 fn check_changes(node: &TestNode) {
     let mut client = node.client();
     for (change, commands, reply) in [
-        ("PING", "AUTH shop pw;GET k", "shop"),
-        ("STORE DROP shop", "GET k", NO_HOME),
+        ("ACL SETUSER shop clearselectors ~* +@all db=shop", "AUTH shop pw;GET k", "shop"),
+        ("ACL SETUSER shop db=shop,3", "GET k", "shop"),
+        ("ACL SETUSER shop db=shop;STORE DROP shop", "GET k", NO_HOME),
         ("STORE CREATE other", "GET k", NO_HOME),
         ("STORE CREATE shop", "SET k new;GET k", "new"),
         ("ACL SETUSER shop db=blog", "WATCH k;GET k", "blog"),

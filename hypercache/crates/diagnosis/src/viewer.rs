@@ -96,6 +96,6 @@ impl Viewer {
         let store = self.registry.find_by_name(store);
         let has_store =
             |it: &&Selector| it.allows_all_stores() || store.is_some_and(|store| it.allows_store(store));
-        self.user.account.selectors().iter().filter(has_store).any(allows)
+        self.user.account.data_selectors().filter(has_store).any(allows)
     }
 }

@@ -307,13 +307,12 @@ impl Authenticator {
 
     /// Whether a user may see a store's keys and statistics.
     pub fn may_see(&self, user: Option<&Arc<Identity>>, store: &Store) -> bool {
-        !store.is_shadow()
-            && self.users.of(user).account.selectors().iter().any(|selector| selector.allows_store(store))
+        !store.is_shadow() && self.users.of(user).account.may_use(Some(store))
     }
 
     /// Whether a user may see the keys and statistics of every store.
     pub fn may_see_all(&self, user: Option<&Arc<Identity>>) -> bool {
-        self.users.of(user).account.selectors().iter().any(Selector::allows_all_stores)
+        self.users.of(user).account.data_selectors().any(Selector::allows_all_stores)
     }
 
     /// Whether protected mode refuses a client from this address.

@@ -141,7 +141,8 @@ impl<E: Executor> Guarded<E> {
             return self.enter_home(args.view(), call, session, reply).map(Some);
         }
         let needs_store = !call.command.spec.flags.has(Flags::NO_AUTH) && !session.on_sentinel_port();
-        let awaited = needs_store.then(|| self.authenticator.follow_home(session)).flatten();
+        let awaited =
+            needs_store.then(|| self.authenticator.follow_home(session, &*self.is_loading)).flatten();
         match awaited {
             Some(Home::Store(_)) => return Ok(Some(Execution { flow: Flow::Hold, ..Execution::default() })),
             Some(Home::Unused(index)) if self.authenticator.catch_up.is_done() => {

@@ -1,7 +1,7 @@
 //! A user who may not use database 0 starts in another store, its *home*.
 //!
-//! A connection that has selected no store follows its user's home, so that all connections of a pool use the same
-//! store after a change to the rules or the stores.
+//! A connection that has selected no store moves to its user's home when it loses its store, because a pool would never
+//! replace it.
 
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use hypercache_session::{Client, CloseReason, Session};
 use hypercache_store::{Registry, Selected, Store};
 
 use crate::Authenticator;
+use crate::acl::stores::Stores;
 use crate::acl::{Account, Selector};
 
 /// Where a user starts.
@@ -32,12 +33,12 @@ pub enum Home {
 impl Account {
     /// The selectors that decide which stores are the user's. One without keys, like an unused root selector, allows all
     /// stores by default, so it counts only if there is no other.
-    fn data_selectors(&self) -> impl Iterator<Item = &Selector> {
+    pub fn data_selectors(&self) -> impl Iterator<Item = &Selector> {
         let is_keyless = !self.selectors().iter().any(Selector::has_key_rule);
         self.selectors().iter().filter(move |selector| is_keyless || selector.has_key_rule())
     }
 
-    fn may_use(&self, store: Option<&Store>) -> bool {
+    pub(crate) fn may_use(&self, store: Option<&Store>) -> bool {
         self.data_selectors().any(|it| store.map_or(it.allows_all_stores(), |store| it.allows_store(store)))
     }
 
@@ -45,7 +46,9 @@ impl Account {
         if self.may_use(registry.get(0)) {
             return Home::Default;
         }
-        match self.data_selectors().find_map(|selector| selector.first_store(registry)) {
+        // A later selector may grant another team's store, which must not stand in for a missing one.
+        let first = self.data_selectors().map(|it| &it.stores).find(|stores| **stores != Stores::NONE);
+        match first.and_then(|stores| stores.indexes(registry).min()) {
             Some(index) => registry.get(index).map_or(Home::Unused(index), |it| Home::Store(it.selected())),
             None => Home::Missing,
         }
@@ -80,10 +83,11 @@ impl Authenticator {
 
     /// Moves a session that has selected no store to its user's home. Returns a home that the session cannot enter yet:
     /// it does not exist, or the session has commands to forward first.
-    pub(crate) fn follow_home(&self, session: &mut Session) -> Option<Home> {
+    pub(crate) fn follow_home(&self, session: &mut Session, is_loading: &dyn Fn() -> bool) -> Option<Home> {
         let registry = self.registry().filter(|_| session.choice != Choice::Client)?;
         let current = Choice::Home(self.users.revision() + registry.epoch());
-        if session.choice == current && registry.selected(session.selected()).is_some()
+        let selected = registry.selected(session.selected());
+        if session.choice == current && selected.is_some()
             || session.transaction.is_some()
             || session.watched.is_some()
             || session.routing.remote.is_some()
@@ -93,10 +97,13 @@ impl Authenticator {
         match self.home(session.user.as_ref()) {
             // More rights do not take a connection away from its data.
             Home::Default => {}
+            _ if session.choice != Choice::Open
+                && self.users.of(session.user.as_ref()).account.may_use(selected) => {}
             Home::Store(store) if session.routing.outbox.is_none() => move_to(session, store),
             home => return Some(home),
         }
-        session.choice = current;
+        // A store with a lower index may still be loaded.
+        session.choice = if is_loading() { Choice::Open } else { current };
         None
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hypercache_command::Command;
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
-use hypercache_store::{Registry, Store};
+use hypercache_store::Store;
 
 use crate::acl::stores::Stores;
 use crate::acl::{Fault, absent, categories};
@@ -56,7 +56,7 @@ pub struct Selector {
     first_arguments: BTreeMap<u16, Vec<Box<[u8]>>>,
     pub(super) keys: Vec<KeyPattern>,
     pub(super) channels: Vec<Box<[u8]>>,
-    pub(super) stores: Stores,
+    pub(crate) stores: Stores,
     rules: Vec<Rule>,
 }
 
@@ -96,11 +96,6 @@ impl Selector {
     /// Whether it allows a store.
     pub fn allows_store(&self, store: &Store) -> bool {
         self.stores.is_all() || self.stores.allows(store)
-    }
-
-    /// The lowest index among the stores that its `db=` rule lists. It may be that of an unused database.
-    pub(crate) fn first_store(&self, registry: &Registry) -> Option<usize> {
-        self.stores.indexes(registry).min()
     }
 
     pub(crate) fn has_key_rule(&self) -> bool {

@@ -70,7 +70,7 @@ impl Stores {
     }
 
     /// The indexes of the listed stores that exist, or that are created on first use.
-    pub(super) fn indexes(&self, registry: &Registry) -> impl Iterator<Item = usize> {
+    pub(crate) fn indexes(&self, registry: &Registry) -> impl Iterator<Item = usize> {
         self.named.iter().filter_map(|known| {
             let number = database::number_in(known).map(|number| number.to_string());
             let unused = || registry.unused_database(number.as_deref().unwrap_or(known).as_bytes());
