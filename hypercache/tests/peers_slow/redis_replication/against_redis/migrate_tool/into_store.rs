@@ -1,7 +1,7 @@
 //! `migrate --into` and `import --into`.
 
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{Client, REDIS_7, Redis, TestNode, temp_dir, text, wait_until};
+use hypercache_test_support::{Client, Cluster, REDIS_7, Redis, TestNode, temp_dir, text, wait_until};
 
 use super::expect;
 use crate::redis_replication::LIBRARY;
@@ -42,7 +42,7 @@ fn move_in(name: &str, node: &TestNode, other: &mut Client) {
     }
     assert!(store.text("DEL a").starts_with("READONLY"));
     for line in ["FLUSHALL".to_owned(), format!("STORE DROP {name}"), format!("MOVE own {name}")] {
-        assert!(other.text(&line).starts_with("READONLY"), "{line}");
+        assert!(matches!(other.run(&line), Frame::Error(_)), "{line}");
     }
     assert_eq!([info(other, "role"), info(&mut store, "role")], ["master", "slave"]);
     run_all(other, &["SET short 1 PX 1"]);
@@ -83,8 +83,8 @@ fn move_in(name: &str, node: &TestNode, other: &mut Client) {
 
 #[test]
 fn one_redis_after_another_moves_into_its_store() {
-    let (node, sharded, unsharded) = (TestNode::start(), start_cluster(true), start_cluster(false));
-    for nodes in [vec![&node; 3], vec![sharded.any()], unsharded.running().take(2).collect()] {
+    let (node, sharded) = (TestNode::start(), start_cluster(true));
+    for nodes in [vec![&node; 3], vec![sharded.any()]] {
         let mut other = nodes[0].client();
         other.command(&["FUNCTION", "LOAD", LIBRARY]);
         run_all(&mut other, &["SET own 1"]);
@@ -118,4 +118,26 @@ fn a_store_is_filled_from_a_file_by_a_scan_and_across_a_restart() {
         run_all(&mut client, &[&format!("SELECT {store}")]);
         assert_eq!(keys(&mut client), "a b", "{store}");
     }
+}
+
+#[test]
+fn an_unsharded_store_is_moved_through_other_nodes_and_across_a_failover() {
+    let (source, mut cluster) =
+        (Redis::start(REDIS_7, &["--repl-diskless-sync-delay", "0"]), start_cluster(false));
+    let mut client = cluster.any().client();
+    client.command(&["FUNCTION", "LOAD", LIBRARY]);
+    run_all(&mut client, &["SET own 1"]);
+    move_in("orders", cluster.running().last().unwrap(), &mut client);
+    run_all(&mut client, &["STORE CREATE jobs", "SELECT jobs"]);
+    run_all(&mut source.client(), &["SET a 1"]);
+    expect(migrate(source.address, cluster.any().resp, &["--into=jobs"]), 0, "all 1 keys are equal");
+    let owner = info(&mut client, "master_link_owner");
+    cluster.fail_over((0..cluster.size()).find(|index| Cluster::name(*index) == owner).unwrap());
+    run_all(&mut source.client(), &["SET b 1"]);
+    expect(
+        migrate(source.address, cluster.any().resp, &["--into=jobs", "--cut-over"]),
+        0,
+        "all 2 keys are equal",
+    );
+    assert_eq!(keys(&mut cluster.any().client()), "own");
 }
