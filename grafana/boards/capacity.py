@@ -98,10 +98,10 @@ BOARD = board(
             "predictions: where they are alike, more memory does not help.",
             {"store": 140, "busiest_user": 130},
             {
+                "Used": (of_store(STORE_MEMORY), "bytes"),
                 "Budget": (BUDGET, "bytes"),
                 "Scaled from": (f"{CONFIGURED} > {BUDGET}", "bytes"),
                 "Shared": (f"({CONFIGURED} == 0) + on () group_left () {SHARED}", "bytes"),
-                "Used": (of_store(STORE_MEMORY), "bytes"),
                 "Hit ratio": (over_range(share("hypercache_store_lookups_total", 'result="hit"', "store")), "percentunit"),
                 "Evictions": (f"round({over_range(more('hypercache_evicted_keys_total', 'store'))})", "short"),
                 "Commands": (f"({COMMANDS} + on (store) group_left (busiest_user) 0 * {BUSIEST}) or on (store) {COMMANDS}", "short"),
