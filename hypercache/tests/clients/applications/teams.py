@@ -33,7 +33,7 @@ class Teams:
         self.ports = {"express": free_port(), "django": free_port()}
 
     def start(self, name: str, address: str, *command: object) -> Process:
-        variables = {"COMPAT_RESP": address, "SITE_PORT": str(self.ports.get(name)), "DRILL_RATE": "10"}
+        variables = {"COMPAT_RESP": address, "SITE_PORT": str(self.ports.get(name)), "DRILL_RATE": "2"}
         variables["NODE_PATH"] = str(self.libraries / "applications-node/node_modules")
         process = Process(name, "127.0.0.1", list(map(str, command)), variables, self.folder)
         self.stack.callback(process.kill)
@@ -69,7 +69,7 @@ class Teams:
         name, source = application.name, application.variables["COMPAT_RESP"]
         with node.connect() as connection:
             policy = "none" if name == "celery" else "lru"
-            connection.ask("STORE", "CREATE", name, "MAXMEMORY", "2mb", "EVICTION", policy)
+            connection.ask("STORE", "CREATE", name, "MAXMEMORY", "4mb", "EVICTION", policy)
             connection.ask(*f"ACL SETUSER {name} on >secret db={name} ~* &* +@all -@admin -function".split())
 
         def migrate(*options: str) -> None:
