@@ -12,6 +12,7 @@ import os
 import pathlib
 import random
 import tempfile
+import time
 import urllib.request
 from collections.abc import Callable
 
@@ -53,12 +54,13 @@ class Teams:
     def browse_until(self, condition: Callable[[], bool], description: str) -> None:
         wait_until(condition, description, TIMEOUT, interval=0.3, meanwhile=self.browse)
 
-    def serve(self, producer: Process, *sites: Process) -> None:
+    def serve(self, producer: Process) -> None:
         """Waits until all three applications have done more work."""
 
         def counts() -> list[int]:
-            for application in (producer, *sites):
-                application.check_running()
+            # The producer exits on any error, such as CLUSTERDOWN during the failover.
+            if not producer.is_running():
+                restart(producer)
             ports = [port for port, _ in self.visits]
             return [len(producer.reported()), *map(ports.count, self.ports.values())]
 
@@ -81,8 +83,14 @@ class Teams:
         migrate()
         application.kill()
         migrate("--cut-over")
-        application.variables |= {"COMPAT_RESP": f"{name}:secret@{node.resp}", "DRILL_FIRST": 1_000_000}
-        application.start()
+        application.variables["COMPAT_RESP"] = f"{name}:secret@{node.resp}"
+        restart(application)
+
+
+def restart(application: Process) -> None:
+    """Jobs get new numbers, so that none hides the loss of another."""
+    application.variables["DRILL_FIRST"] = time.monotonic_ns()
+    application.start()
 
 
 def visit(port: int, cookie: str) -> tuple[int, str]:
@@ -114,12 +122,12 @@ def run(teams: Teams, cluster: Cluster, binary: str) -> None:
     django = on_own_redis("django", teams.libraries / "django/bin/python", "django_visits.py")
     producer = on_own_redis("celery", python, "celery_app.py")
     for application in (express, django, producer):
-        teams.serve(producer, express, django)
+        teams.serve(producer)
         teams.move(application, binary, node)
     overfill(node)
-    teams.serve(producer, express, django)
+    teams.serve(producer)
     leader.kill()
-    teams.serve(producer, express, django)
+    teams.serve(producer)
 
     producer.kill()
     for (port, cookie), acknowledged in teams.visits.items():
