@@ -103,7 +103,12 @@ pub fn restore(Restore { archive, options, verify_only, node }: Restore) -> Resu
     // The default store may have another name on the target.
     let name = only.as_ref().map(|store| if store.index == 0 { "0" } else { &store.name });
     let mut client = Client::new(&node, name)?;
-    let survey = Survey::of(&mut archive, Some(&client.inventory()?))?;
+    let target = client.inventory().or_else(|refusal| {
+        // A node of 0.5.0 cannot limit a request to one store, and a merge does not depend on that.
+        let is_optional = client.only.take_if(|_| options.merge.is_requested).is_some();
+        if is_optional { client.inventory().map_err(|_| refusal) } else { Err(refusal) }
+    })?;
+    let survey = Survey::of(&mut archive, Some(&target))?;
     load(&mut client, &mut archive, survey, &options)
 }
 

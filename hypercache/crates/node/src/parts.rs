@@ -218,6 +218,7 @@ fn http_state(
         archived_settings: crate::backups::settings(state),
         data_dir: state.config.node.data_dir.clone(),
         max_body: state.config.network.http_max_body,
+        max_indexes: state.config.search.max_indexes,
         started: state.started,
         stopping: stopping.clone(),
         load: Load::default(),

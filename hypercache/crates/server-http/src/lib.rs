@@ -74,6 +74,8 @@ pub struct HttpState {
     pub has_joined_raft: std::sync::atomic::AtomicBool,
     /// The size limit of a request body, in bytes.
     pub max_body: usize,
+    /// `search.max_indexes`.
+    pub max_indexes: usize,
     pub started: Instant,
     /// Becomes true when the node begins to stop, which fails the readiness probe.
     pub stopping: watch::Receiver<bool>,

@@ -62,8 +62,12 @@ fn a_team_restores_its_store_and_no_other() {
 
 #[test]
 fn fewer_rights_and_bad_input_change_nothing() {
-    let (work, node) =
-        (temp_dir(), TestNode::configured("stores: [{name: default}, {name: own}, {name: hidden}]"));
+    let (work, node) = (
+        temp_dir(),
+        TestNode::configured(
+            "stores: [{name: default}, {name: own}, {name: hidden}]\nsearch: {max_indexes: 1}",
+        ),
+    );
     let (place, mut client) = (work.path(), node.client());
     run(&mut client, &["SELECT own", "SETRANGE large 999999 x"]);
     succeeds(place, &format!("backup own.hcb --store own {}", url(&node)));
@@ -86,7 +90,9 @@ fn fewer_rights_and_bad_input_change_nothing() {
     }
     let raise =
         r#""altered_stores": [{"id": 1, "index": 1, "name": "own", "settings": {"max_memory": "1GB"}}]"#;
-    for (change, status) in [(raise, 403), (r#""indexes": {"2": []}"#, 400)] {
+    let too_many =
+        r#""indexes": {"1": [{"id": 1, "args": "a SCHEMA f TAG"}, {"id": 2, "args": "b SCHEMA f TAG"}]}"#;
+    for (change, status) in [(raise, 403), (r#""indexes": {"2": []}"#, 400), (too_many, 400)] {
         let request = node.request("POST", "/api/admin/restore?only=own").basic_auth("team", "secret");
         assert_eq!(
             request.json(&format!(r#"{{"replace": true, "stores": [], {change}}}"#)).send().status,

@@ -143,6 +143,7 @@ impl Fixture {
             archived_settings: Box::new(Default::default),
             data_dir: std::env::temp_dir(),
             max_body: 1 << 20,
+            max_indexes: 1024,
             started: Instant::now(),
             stopping: seen,
             load: Load::default(),

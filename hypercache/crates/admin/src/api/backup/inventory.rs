@@ -54,7 +54,8 @@ pub async fn inventory(context: Context<OnlyQuery>, headers: HeaderMap) -> Resul
         keys.insert(info.index, count.unsigned_abs());
     }
     catalog.time = unix_millis();
-    let is_following = keys.keys().any(|index| state.registry.following.covers(*index));
+    let following = &state.registry.following;
+    let is_following = following.covers_all() || keys.keys().any(|index| following.covers(*index));
     let mut inventory = Inventory {
         catalog,
         keys,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use hypercache_config as config;
+use hypercache_config::index::{Edit, Rejected};
 use hypercache_config::{Compression, Eviction, Persistence, PersistenceMode, STORES_MAX};
 use hypercache_persistence_files::backup::inventory::Preparation;
 use hypercache_resp::frame::Frame;
@@ -88,7 +89,25 @@ fn check_within(context: &RequestContext, store: &Store, preparation: &Preparati
         ));
     }
     let steps = [("restore", true), ("flushdb", *replace), ("ft.create", !indexes.is_empty())];
-    require(context, "restore", store, &Vec::from_iter(steps.into_iter().filter(|it| it.1).map(|it| it.0)))
+    let steps = Vec::from_iter(steps.into_iter().filter(|it| it.1).map(|it| it.0));
+    require(context, "restore", store, &steps)?;
+    if !is_unrestricted(context) {
+        steps.iter().try_for_each(|command| context.runner(store).require_named(command))?;
+    }
+    // The indexes are created after the keys are deleted, and the other stores count against a limit too.
+    let kept = context.state.registry.named().filter(|it| !replace || it.index() != store.index());
+    let mut bytes: usize = kept.map(|it| it.indexes().iter().map(StoredIndex::bytes).sum::<usize>()).sum();
+    let mut own = if *replace { Vec::new() } else { store.indexes().to_vec() };
+    for index in indexes.values().flatten() {
+        match Edit::AddWithin(index.clone(), context.state.max_indexes).apply(&own, bytes) {
+            Ok(all) => (own, bytes) = (all, bytes + index.bytes()),
+            Err(Rejected::Exists) => {}
+            Err(reason) => {
+                return Err(Problem::bad_request(format!("search index {}: {reason}", index.label())));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Creates the search indexes of a store, except those that an earlier attempt has created.
