@@ -72,7 +72,7 @@ class Teams:
         with node.connect() as connection:
             policy = "none" if name == "celery" else "lru"
             connection.ask("STORE", "CREATE", name, "MAXMEMORY", "4mb", "EVICTION", policy)
-            connection.ask(*f"ACL SETUSER {name} on >secret db={name} ~* &* +@all -@admin -function".split())
+            connection.ask(*f"ACL SETUSER {name} on >secret db={name} ~* &* +@all -@admin -function -migrate".split())
 
         def migrate(*options: str) -> None:
             urls = [f"--from=redis://{source}/0", f"--to=redis://{node.resp}"]
