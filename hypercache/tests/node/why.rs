@@ -176,3 +176,14 @@ fn the_command_line_explains_an_empty_key_argument() {
     assert_eq!(outcome.code, Some(1));
     assert!(outcome.stderr.contains("the key is empty"), "{}", outcome.stderr);
 }
+
+#[test]
+fn a_tool_that_copies_keys_does_not_count_for_their_hit_ratio() {
+    let node = TestNode::start();
+    let mut tool = node.client();
+    for command in ["SET page:1 a", "CLIENT NO-TOUCH ON", "DUMP page:1", "PEXPIRETIME page:1", "GET page:2"] {
+        tool.run(command);
+    }
+    let pattern = &node.get("/api/prefixes").json()["prefixes"][0];
+    assert_eq!((pattern["reads"].as_u64(), pattern["hits"].as_u64()), (Some(1), Some(0)), "{pattern}");
+}

@@ -45,8 +45,11 @@ pub(super) fn count(context: &Context<'_>, call: &Call<'_>, (client, costs): (&C
     let Some(weight) = ACCESSES.with(|sampler| sampler.weigh(bytes, budget, now)) else { return };
     let writer = Writer { name: client.name_number(), host: client.address.ip() };
     let random = if call.args.len() > KEYS_MAX { rand::rng().random_range(0..usize::MAX) } else { 0 };
-    // A command that reports on a key must not change the key's statistics.
-    if call.command.read_kind != ReadKind::Statistics {
+    // A command that reports on a key must not change the key's statistics. Neither must the `DUMP` of a tool like
+    // `migrate`, whose hits would make the application's hit ratio seem to fall afterwards.
+    let is_copying =
+        client.no_touch() && call.command.spec.usage == Usage::Other && context.effects().changes == 0;
+    if call.command.read_kind != ReadKind::Statistics && !is_copying {
         key_usage::count(context, call, Sampled { weight, bytes, writer, random });
     }
     count_activity(context, call, (client, costs), weight);
