@@ -98,11 +98,11 @@ fn fill(
     let (index, libraries) = (store.index(), state.scripting.libraries().map_err(TransferError::Function)?);
     let destination = Destination { database, store: (index, store.name()), libraries };
     let mut file = RdbFile::new(from, options.progress);
-    let mut dataset: Box<dyn Dataset> = match file.scan(&mut |_, _| Ok(())) {
+    let (mut dataset, commands): (Box<dyn Dataset>, _) = match file.scan(&mut |_, _| Ok(())) {
         Err(_) if file.has_commands() => {
             replayed::replay(from, options.progress, Some(&state.telemetry)).map_err(refused)?
         }
-        scanned => scanned.map(|_| Box::new(file)).map_err(refused)?,
+        scanned => (scanned.map(|_| Box::new(file)).map_err(refused)?, 0),
     };
     let (mut transfer, stamp) = (Transfer::default(), Stamp { now: unix_millis(), seed: 0 });
     let scanned = Confined(&mut *dataset, Some(&destination)).scan(&mut |_, key| {
@@ -127,5 +127,5 @@ fn fill(
     }
     let warnings = contents.warnings.into_iter().chain(contents.truncation).collect();
     let functions = contents.libraries.len() as u64;
-    Ok((index, Transfer { functions, warnings, left_out: contents.skipped, ..transfer }))
+    Ok((index, Transfer { functions, commands, warnings, left_out: contents.skipped, ..transfer }))
 }

@@ -29,15 +29,15 @@ pub fn limit_memory() {
 
 /// Loads Redis data files into a temporary node that has no listeners and no data directory.
 pub fn replay_in_memory(from: &Path, progress: Progress<'_>) -> Result<Box<dyn Dataset>, String> {
-    replay(from, progress, None)
+    Ok(replay(from, progress, None)?.0)
 }
 
-/// As `replay_in_memory`, in a process that may have started its telemetry.
+/// As `replay_in_memory`, in a process that may have started its telemetry. Also returns the number of commands.
 pub(super) fn replay(
     from: &Path,
     progress: Progress<'_>,
     started: Option<&Telemetry>,
-) -> Result<Box<dyn Dataset>, String> {
+) -> Result<(Box<dyn Dataset>, u64), String> {
     let renames = environment::of_process().filter(|(name, _)| name == environment::RENAMES_VARIABLE);
     let mut config =
         Config::load(&Overrides::default(), renames).map_err(|errors| errors.to_string())?.config;
@@ -48,7 +48,8 @@ pub(super) fn replay(
     };
     let state = crate::state(config, telemetry).map_err(|error| error.to_string())?;
     let (transfer, torn) = load(&state, from, progress).map_err(|error| error.to_string())?;
-    Ok(Box::new(Replayed { state, transfer, torn, _telemetry: guard }))
+    let commands = transfer.commands;
+    Ok((Box::new(Replayed { state, transfer, torn, _telemetry: guard }), commands))
 }
 
 impl Dataset for Replayed {
