@@ -20,7 +20,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 pub(super) use restore::open_backup;
-pub(super) use scratch::Scratch;
+pub(super) use scratch::{Scratch, remove_all_and_exit};
 
 use crate::log::verify;
 use crate::process;

@@ -66,6 +66,8 @@ pub struct Occurrence<'a> {
     /// The user that the occurrence concerns, if the client is not logged in as that user.
     pub user: Option<&'a str>,
     pub channel: Option<&'a [u8]>,
+    /// The index of the store, if the reason lies in one.
+    pub store: Option<usize>,
 }
 
 impl Occurrence<'_> {
@@ -93,6 +95,7 @@ pub struct Failure {
     pub script: String,
     pub message: String,
     pub channel: Option<Box<[u8]>>,
+    pub store: Option<usize>,
     /// Empty if the client is unknown.
     pub owner: Owner,
     pub address: Option<IpAddr>,
@@ -155,11 +158,11 @@ impl Failures {
         occurrence: Occurrence<'_>,
         (now, unix_now): (Instant, UnixMillis),
     ) {
-        let Occurrence { class, reason, command, script, message, channel, .. } = occurrence;
+        let Occurrence { class, reason, command, script, message, channel, store, .. } = occurrence;
         let Source { host, name, user: ref logged_in, .. } = client.source;
         let user = occurrence.user.or(logged_in.as_deref()).unwrap_or_default();
         let mut rows = self.0.lock();
-        let mut key = hash(&rows, (class, reason, host, command, script, user, name));
+        let mut key = hash(&rows, (class, reason, host, command, script, user, name, store));
         let (mut has_host, mut has_details) = (host.is_some(), true);
         if !rows.contains_key(&key) {
             forget(&mut rows, now);
@@ -177,7 +180,8 @@ impl Failures {
                 (failure.address, failure.owner.host) = (Some(host), host.to_string());
             }
             if has_details {
-                (failure.command, failure.script) = (command.to_owned(), script.to_owned());
+                (failure.command, failure.script, failure.store) =
+                    (command.to_owned(), script.to_owned(), store);
             }
             if has_host && has_details {
                 failure.owner = Owner { user: user.to_owned(), ..(client.owner)() };

@@ -78,6 +78,8 @@ pub struct Evidence {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct StoreEvidence {
     pub name: String,
+    #[serde(default)]
+    pub index: usize,
     /// Whether its policy can evict keys that have no TTL.
     pub evicts_any_key: bool,
     /// Whether `no_evict_prefixes` would have an effect.
@@ -242,6 +244,7 @@ impl Diagnoser {
             Conflict { key: it.key, aborts, commits, host: it.host.to_string() }
         });
         StoreEvidence {
+            index: store.index(),
             evicts_any_key: store.evicts_any_key(),
             can_protect: store.evicts() && store.eviction() != Eviction::Session,
             is_sharded: self.sources.cluster.is_some() && store.group().is_sharded(),

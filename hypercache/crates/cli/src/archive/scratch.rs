@@ -52,7 +52,7 @@ fn remove(path: &Path) {
     }
 }
 
-fn remove_all_and_exit(status: i32) {
+pub fn remove_all_and_exit(status: i32) {
     let directories = DIRECTORIES.lock();
     directories.iter().flatten().for_each(|path| remove(path));
     std::process::exit(status)

@@ -14,6 +14,7 @@ use hypercache_persistence_files::backup::inventory::{Inventory, Preparation};
 use hypercache_persistence_files::backup::{Dataset, Key, StoreInfo};
 
 use crate::ProgressDisplay;
+use crate::archive::remove_all_and_exit;
 use crate::backup_restore::client::{Client, Failure};
 use crate::backup_restore::estimate::{Estimate, Selection};
 use crate::backup_restore::pipeline::Pipeline;
@@ -22,6 +23,7 @@ use crate::backup_restore::reservation::Reservation;
 use crate::backup_restore::room::{Room, present_stores};
 use crate::backup_restore::survey::{SLOT_BYTES, Survey, has_expired, is_large, parts};
 use crate::backup_restore::{Options, settings, summary};
+use crate::process;
 
 /// How far the clocks of the target's nodes may differ without failing the final count, in milliseconds.
 pub(super) const CLOCK_SKEW_MS: u64 = 2000;
@@ -46,6 +48,11 @@ pub fn restore(
     if options.dry_run {
         return Ok(format!("would load {}{}{changes}", survey.summary(), plan.index_summary()));
     }
+    process::on_signal(|status| {
+        eprintln!("interrupted. The target may have only part of the data; run again with --replace");
+        remove_all_and_exit(status);
+    })
+    .map_err(|error| error.to_string())?;
     let mut checked = Some((plan, before));
     let prepared = client.retry("cannot prepare the target", |client| {
         // A failed attempt may have created stores and deleted some of the keys.

@@ -52,8 +52,14 @@ pub(super) fn note(
     let (name, script) = (name(command, args), args.script(command).unwrap_or_default());
     let class = if reason == "NOAUTH" { Class::Authentication } else { Class::Command };
     let message = message(error);
-    let occurrence =
-        Occurrence { command: &name, script: &script, message: &message, ..Occurrence::new(class, reason) };
+    let store = (reason == "OOM").then_some(session.store);
+    let occurrence = Occurrence {
+        command: &name,
+        script: &script,
+        message: &message,
+        store,
+        ..Occurrence::new(class, reason)
+    };
     let first_word = name.split(' ').next().unwrap_or_default();
     // Libraries also probe with commands and subcommands that this node does not know.
     let is_probe = matches!(command.spec.run, Run::Unknown)

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use hypercache_command::families::why::PRIMARY_USER;
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_data::value::glob;
@@ -71,7 +72,8 @@ impl Advisor<'_> {
                 || is_refusal && !actor.clients.is_empty()
                 || !is_refusal && self.activity(Measure::Commands).next().is_none());
         let may_tear = approach == Approach::StopChanges && conditions.commands.is_empty();
-        if is_vague || may_tear || needs_prefix && conditions.prefix.is_none() {
+        // No rule applies to the link from a Redis primary.
+        if is_vague || may_tear || actor.user == PRIMARY_USER || needs_prefix && conditions.prefix.is_none() {
             return None;
         }
         let hits_others = |conditions: &Conditions| {

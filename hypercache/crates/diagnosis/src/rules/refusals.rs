@@ -15,7 +15,7 @@ use crate::history::totals::Labels;
 use crate::kind::Kind;
 use crate::rules::clients::describe;
 use crate::rules::refusals::reasons::{Blame, Reason};
-use crate::rules::{Culprit, Finding, Nodes, add};
+use crate::rules::{Culprit, Finding, Nodes, add, rivals};
 
 /// If no single client keeps failing, clients together must fail in this many seconds of the last minute.
 const SCATTERED_SECONDS: u64 = 12;
@@ -166,22 +166,23 @@ fn command(Failure { command, script, message, .. }: &Failure) -> String {
         .join(" ")
 }
 
-/// Adds findings about failing clients to `found`. If exactly one existing finding explains a reason, the affected
+/// Adds findings about failing clients to `found`. If exactly one existing finding explains a failure, the affected
 /// clients are added to its evidence instead.
 pub(super) fn judge(nodes: &Nodes, found: &mut Vec<Finding>) {
     let all =
         nodes.iter().flat_map(|(name, node)| node.vitals.failures.iter().map(move |it| (name.as_str(), it)));
     for ((class, name), rows) in Rows(all.collect()).by(|_, it| (it.class, it.reason.as_str())) {
         let reason = reasons::find(class, name);
-        let explains = |finding: &&mut Finding| reason.explained_by.contains(&finding.kind);
-        let mut causes: Vec<_> = found.iter_mut().filter(explains).collect();
-        // If there are several possible causes, it is unknown which of them has affected these clients.
-        if let [cause] = &mut causes[..] {
-            if rows.seconds() > 0 {
-                cause.evidence = format!("{} {}", cause.evidence, rows.evidence());
-                cause.since = cause.since.or(rows.failures().map(|it| it.since).min());
+        // The rows without a cause come last, because their findings can change the positions in `found`.
+        let by_cause = rows.by(|node, failure| only_cause((node, failure), reason, nodes, found));
+        for (cause, rows) in by_cause.into_iter().rev() {
+            if let Some(at) = cause {
+                if rows.seconds() > 0 {
+                    found[at].evidence = format!("{} {}", found[at].evidence, rows.evidence());
+                    found[at].since = found[at].since.or(rows.failures().map(|it| it.since).min());
+                }
+                continue;
             }
-        } else {
             let variable = nodes.iter().find_map(|(_, node)| node.vitals.password_variable.as_ref());
             for mut finding in blame(&rows, reason) {
                 if let Some(variable) = variable.filter(|_| name == "NOAUTH") {
@@ -194,6 +195,22 @@ pub(super) fn judge(nodes: &Nodes, found: &mut Vec<Finding>) {
             }
         }
     }
+}
+
+/// The position of the finding that explains a failure. Of several, it is unknown which has affected the client.
+fn only_cause(
+    (node, failure): (&str, &Failure),
+    reason: &Reason,
+    nodes: &Nodes,
+    found: &[Finding],
+) -> Option<usize> {
+    let mut stores = nodes.iter().filter(|(name, _)| name == node).flat_map(|(_, node)| &node.stores);
+    let rivals = stores.find(|it| Some(it.index) == failure.store).map(|it| rivals(nodes, &it.name));
+    let mut causes = found.iter().enumerate().filter(|(_, it)| {
+        reason.explained_by.contains(&it.kind)
+            && it.culprit.store().zip(rivals.as_ref()).is_none_or(|(store, rivals)| rivals.contains(store))
+    });
+    causes.next().filter(|_| causes.next().is_none()).map(|(at, _)| at)
 }
 
 /// The findings for one reason.

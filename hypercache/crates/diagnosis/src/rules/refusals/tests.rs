@@ -106,3 +106,21 @@ fn one_problem_is_one_finding() {
         assert!(found[0].evidence.contains("10.0.0.1"), "{found:?}");
     }
 }
+
+#[test]
+fn each_full_store_lists_only_its_own_clients() {
+    let failures =
+        [1, 2].map(|host| Failure { store: Some(host.into()), ..failure(Class::Command, "OOM", host, 0..9) });
+    let store = |index: usize| StoreEvidence {
+        name: format!("s{index}"),
+        index,
+        rejects_writes: true,
+        ..StoreEvidence::default()
+    };
+    let found = diagnose(failures, |it| it.stores.extend([1, 2].map(store)));
+    let hosts = |it: &Finding| {
+        (it.culprit.text().to_owned(), ["10.0.0.1", "10.0.0.2"].map(|host| it.evidence.contains(host)))
+    };
+    let listed = BTreeMap::from_iter(found.iter().map(hosts));
+    assert_eq!(listed, [("s1".to_owned(), [true, false]), ("s2".to_owned(), [false, true])].into());
+}
