@@ -93,20 +93,19 @@ BOARD = board(
     [
         figures(
             "Stores",
-            "Sizes are those on the fullest node, with replicas. A store has a budget, which may be scaled down to fit, or "
-            "uses the shared memory. Traffic is that of the time range. The hit ratios at multiples of the current size are "
-            "predictions: where they are alike, more memory does not help.",
-            {"store": 140, "busiest_user": 130},
+            "Sizes are those on the fullest node, with replicas. A store has a budget, which may be less than the "
+            "configured one, or uses the shared memory. Traffic is that of the time range. The hit ratios at multiples of the "
+            "current size are predictions: where they are alike, more memory does not help.",
+            {"store": 120, "busiest_user": 120},
             {
                 "Used": (of_store(STORE_MEMORY), "bytes"),
                 "Budget": (BUDGET, "bytes"),
-                "Scaled from": (f"{CONFIGURED} > {BUDGET}", "bytes"),
+                "Configured": (f"{CONFIGURED} > 0", "bytes"),
                 "Shared": (f"({CONFIGURED} == 0) + on () group_left () {SHARED}", "bytes"),
                 "Hit ratio": (over_range(share("hypercache_store_lookups_total", 'result="hit"', "store")), "percentunit"),
                 "Evictions": (f"round({over_range(more('hypercache_evicted_keys_total', 'store'))})", "short"),
                 "Commands": (f"({COMMANDS} + on (store) group_left (busiest_user) 0 * {BUSIEST}) or on (store) {COMMANDS}", "short"),
                 "Keys": (in_use(gauge("hypercache_store_keys", "store", where='kind="all"')), "short"),
-                "With TTL": (in_use(gauge("hypercache_store_keys", "store", where='kind="expiring"')), "short"),
                 **{
                     f"Hits at {size}×": (in_use(gauge(PREDICTED, "store", where=f'size="{size}"', of="avg")), "percentunit")
                     for size in (0.5, 1, 2, 4)
