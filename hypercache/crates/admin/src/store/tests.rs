@@ -32,7 +32,7 @@ fn stores_are_created_altered_and_described() {
     assert!(compression.starts_with("*34\r\n$6\r\nactive\r\n:0\r\n"), "{compression}");
     assert_eq!(
         described,
-        "*60\r\n$4\r\nname\r\n$5\r\ncache\r\n$5\r\nindex\r\n:2\r\n$4\r\nkeys\r\n:1\r\n$13\r\nexpiring-keys\r\n:0\r\n\
+        "*62\r\n$4\r\nname\r\n$5\r\ncache\r\n$5\r\nindex\r\n:2\r\n$4\r\nkeys\r\n:1\r\n$13\r\nexpiring-keys\r\n:0\r\n\
          $12\r\nmemory-bytes\r\n:BYTES\r\n$10\r\nmax-memory\r\n:104857600\r\n$8\r\neviction\r\n$4\r\nnone\r\n\
          $14\r\ndefault-ttl-ms\r\n:0\r\n$11\r\nfilter-rate\r\n$-1\r\n\
          $18\r\nmiss-history-bytes\r\n:262144\r\n$11\r\nkey-journal\r\n:500\r\n\
@@ -148,7 +148,7 @@ fn a_client_of_a_dropped_store_gets_nostore() {
     is("SWAPDB 1 b", "+OK");
     is("SELECT 1", "+OK");
     is("GET k", "$1");
-    is("STORE INFO 1", "*60\r\n$4\r\nname\r\n$8\r\nsessions");
+    is("STORE INFO 1", "*62\r\n$4\r\nname\r\n$8\r\nsessions");
     is("STORE DROP 1", "+OK");
     is("FLUSHALL", NO_STORE);
     is("SELECT 0", "+OK");
