@@ -116,13 +116,13 @@ mod tests {
         assert_eq!(registry.current_size(free), (Basis::UsedBytes, used(free)));
         registry.set_limit_bytes(1 << 21);
         assert_eq!(registry.current_size(free), (Basis::NodeLimit, (1 << 21) - own.limit_bytes()));
+        assert_eq!(registry.current_size(own), (Basis::StoreLimit, 1 << 20));
         registry.set_limit_bytes(1);
         assert_eq!(
             registry.current_size(free),
             (Basis::NodeLimit, used(free)),
             "never less than the used memory"
         );
-        assert_eq!(registry.current_size(own), (Basis::StoreLimit, 1 << 20));
     }
 
     #[test]
