@@ -23,8 +23,10 @@ use crate::{NodeState, background};
 /// with a flush.
 fn flushed_by(call: &Call<'_>, session: &Session, node: &NodeState) -> Vec<u64> {
     let mut ids = Vec::new();
-    if session.link == 0 {
-        let is_all = matches!(call.command.spec.stores, Some(StoreAccess::All));
+    let (is_all, following) =
+        (matches!(call.command.spec.stores, Some(StoreAccess::All)), &node.registry.following);
+    let is_read_only = if is_all { following.link() != 0 } else { following.covers(session.store) };
+    if session.link == 0 && !is_read_only {
         for store in node.registry.all().filter(|store| is_all || store.selected() == session.selected()) {
             definitions::read(node.cluster.as_deref(), store, |all| ids.extend(all.iter().map(|it| it.id)));
         }
