@@ -174,7 +174,7 @@ fn a_restart_keeps_the_setting_unless_the_configured_list_has_changed() {
     };
     let mut node = start("");
     let mut client = node.client();
-    client.query("STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
+    client.query("STORE CREATE jobs EVICTION lru MAXMEMORY 3MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
     client.query("SELECT 3; SET k v; CONFIG SET no-evict-prefixes set:; SELECT jobs");
     write(&mut client, "job:", 0..KEYS_PER_MB);
     overflow(&mut client);
@@ -202,7 +202,7 @@ fn a_restore_keeps_the_protection() {
     let (source, target, directory) = (TestNode::configured(CACHE), TestNode::configured(CACHE), temp_dir());
     let mut client = source.client();
     run(&mut client, "STORE ALTER default NOEVICTPREFIXES other:; SET other:1 v");
-    run(&mut client, "STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
+    run(&mut client, "STORE CREATE jobs EVICTION lru MAXMEMORY 3MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
     run(&mut client, "SELECT jobs");
     write(&mut client, "job:", 0..KEYS_PER_MB);
     let archive = directory.path().join("all.hcb").display().to_string();

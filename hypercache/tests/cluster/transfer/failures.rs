@@ -120,7 +120,8 @@ fn a_restore_that_cannot_work_changes_nothing() {
     for (configuration, archive, reason) in [
         ("{}", "flipped.hcb", "corrupt"),
         ("{}", "cut.hcb", "truncated"),
-        ("cache: {max_memory: 2MB, value_compression: no}", "good.hcb", "cache.max_memory is 2MB"),
+        ("cache: {max_memory: 2MB, value_compression: no}", "good.hcb", "more than the capacity of 2 MB"),
+        ("cache: {max_memory: 52MB, value_compression: no}", "good.hcb", "the shared memory"),
         ("stores: [{name: default, max_memory: 1MB, eviction: lru}]", "good.hcb", "of store default is 1MB"),
         ("stores: [{name: default}, {name: db1}, {name: sessions}]", "good.hcb", "session eviction"),
     ] {
