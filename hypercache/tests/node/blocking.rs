@@ -20,7 +20,7 @@ fn blocked(watcher: &mut Client) -> usize {
 }
 
 fn number(watcher: &mut Client, field: &str) -> usize {
-    let info = watcher.text("INFO clients");
+    let info = watcher.text("INFO clients stats");
     let line = info.lines().find_map(|line| line.strip_prefix(field)).unwrap().to_owned();
     line.trim().parse().unwrap()
 }
@@ -102,6 +102,51 @@ fn a_moved_element_serves_the_next_blocked_client() {
         assert_eq!(text(&client.reply()), "x");
     }
     assert_eq!(other.text("DBSIZE"), "0");
+}
+
+#[test]
+fn workers_with_their_own_destinations_are_served_in_order() {
+    let node = TestNode::start();
+    let mut other = node.client();
+    let line = |worker| format!("BLMOVE q taken:{worker} LEFT RIGHT 0");
+    let mut workers: Vec<_> = (0..40).map(|worker| waiting(&node, &mut other, &line(worker))).collect();
+    let mut last = waiting(&node, &mut other, "BLMOVE taken:39 done LEFT RIGHT 0");
+    let jobs: Vec<_> = (0..40).map(|job| job.to_string()).collect();
+    assert_eq!(other.text(&format!("RPUSH q {}", jobs.join(" "))), "40");
+    assert_eq!(workers.iter_mut().map(|worker| text(&worker.reply())).collect::<Vec<_>>(), jobs);
+    assert_eq!((text(&last.reply()), other.text("LPOP done")), ("39".to_owned(), "39".to_owned()));
+}
+
+/// Each run of `XREADGROUP` counts as a keyspace hit.
+#[test]
+fn a_stream_job_runs_as_many_commands_with_ten_times_the_waiters() {
+    let node = TestNode::start();
+    let mut other = node.client();
+    let hits = [3, 30].map(|waiters| {
+        other.text(&format!("XGROUP CREATE s{waiters} g $ MKSTREAM"));
+        let line = |name| format!("XREADGROUP GROUP g c{name} BLOCK 0 STREAMS s{waiters} >");
+        let mut workers: Vec<_> = (0..waiters).map(|name| waiting(&node, &mut other, &line(name))).collect();
+        let before = number(&mut other, "keyspace_hits:");
+        other.text(&format!("XADD s{waiters} 1-1 a b"));
+        workers[0].reply();
+        assert_eq!(other.text(&format!("XACK s{waiters} g 1-1")), "1");
+        (number(&mut other, "keyspace_hits:") - before, workers)
+    });
+    // The served worker, the next one, and `XACK`.
+    assert_eq!((hits[0].0, hits[1].0), (3, 3));
+}
+
+#[test]
+fn a_claiming_reader_is_retried_after_the_reader_before_it_has_left() {
+    let node = TestNode::start();
+    let mut other = node.client();
+    other.text("XGROUP CREATE s g $ MKSTREAM");
+    let line = |name| format!("XREADGROUP GROUP g {name} BLOCK 0 CLAIM 300 STREAMS s >");
+    let [mut first, second, mut third] = ["a", "b", "c"].map(|name| waiting(&node, &mut other, &line(name)));
+    other.text("XADD s 1-1 a b");
+    first.reply();
+    drop(second);
+    assert!(matches!(third.reply(), Frame::Array(_)));
 }
 
 #[test]

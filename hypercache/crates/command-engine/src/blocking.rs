@@ -3,21 +3,23 @@
 //! A command that changes such a key serves its queue before it releases its locks, so no other client can take the element
 //! first. The keys that the blocked commands touch are known from their arguments and are locked in advance.
 
+mod waiters;
+
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
 use std::hint::cold_path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Instant;
 
-use hashbrown::HashMap;
 use hypercache_base::budget::tables::{Held, Table};
 use hypercache_command::context::wait::Awaited;
 use hypercache_command::context::{Locks, Place as KeyPlace, Places, Stamp, Wait};
-use hypercache_command::error::{NO_LONGER_LED, NOT_LED};
+use hypercache_command::error::NOT_LED;
 use hypercache_command::spec::Flags;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_data::keyspace::journal::Via;
 use hypercache_data::keyspace::key::HashedKey;
+use hypercache_data::keyspace::waits::{KeySet, Ticket};
 use hypercache_data::value::split_mix;
 use hypercache_data::value::view::ValueRef;
 use hypercache_resp::{OwnedArgs, ReplyWriter};
@@ -28,15 +30,19 @@ use hypercache_session::transaction::Transaction;
 use hypercache_session::{Client, Session, Slot, shard_cleanup};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::events::Unblocker;
-use hypercache_store::{Registry, Selected};
-use parking_lot::Mutex;
+use hypercache_store::{Registry, Selected, Store};
+use smallvec::SmallVec;
+pub use waiters::Waiters;
 
 use crate::{BlockingMode, Engine};
 
 /// The memory for a waiter's own entries, and for its share of the map of all waiters.
 const WAITER_BYTES: usize = 768;
 /// The memory for an awaited key's queue, and for the key's entries in the shard's map and in the waiter's lists.
-const KEY_BYTES: usize = 240;
+const KEY_BYTES: usize = 320;
+/// If the waiters of a write's keys have more distinct key sets than this, as workers that each move jobs to their own
+/// list do, the whole store is locked. That bounds the cost of finding their shards.
+const KEY_SETS_MAX: usize = 16;
 
 /// A command that waits for keys.
 #[derive(Debug)]
@@ -46,26 +52,14 @@ struct Waiter {
     store: Selected,
     user: Option<Arc<Identity>>,
     trace: u128,
-    /// The command to run when a key becomes ready.
-    args: OwnedArgs,
+    /// The command to run when a key becomes ready, if it is not the parked one.
+    args: Option<OwnedArgs>,
     awaited: Awaited,
-    /// `Awaited::retry_at` of the command's latest run.
-    retry_at: AtomicU64,
+    ticket: Ticket,
     /// The keys that the command waits for, each with its index among the arguments.
-    keys: Vec<(KeyPlace, usize)>,
-    /// All keys that the command touches.
-    touched: Places,
+    keys: SmallVec<(KeyPlace, usize), 1>,
+    touched: Option<KeySet>,
     _held: Held,
-}
-
-/// The commands that are blocked on keys.
-#[derive(Debug, Default)]
-pub struct Waiters {
-    last_id: AtomicU64,
-    count: AtomicUsize,
-    /// The number of consumer group reads, which also wake when their key is deleted.
-    groups: AtomicUsize,
-    by_id: Mutex<HashMap<u64, Arc<Waiter>>>,
 }
 
 /// A waiter's position in the queues of its keys. Dropping the `Place` removes the waiter from the queues.
@@ -76,108 +70,14 @@ pub struct Place {
     id: u64,
 }
 
-/// What an awaited key currently holds.
-enum Found {
-    Nothing,
-    OtherType,
-    Awaited,
-}
-
-impl Waiters {
-    pub fn len(&self) -> usize {
-        self.count.load(Relaxed)
-    }
-
-    /// A thread that holds a shard's lock sees every waiter for that shard's keys.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// The number of awaited keys.
-    pub fn keys(&self) -> usize {
-        self.keys_of(|_| true)
-    }
-
-    /// The number of keys whose deletion would unblock a client.
-    pub fn keys_awaiting_deletion(&self) -> usize {
-        self.keys_of(|waiter| waiter.awaited.is_group())
-    }
-
-    fn keys_of(&self, counts: impl Fn(&Waiter) -> bool) -> usize {
-        let waiters = self.by_id.lock();
-        let counted = waiters.values().filter(|waiter| counts(waiter));
-        let places = counted.flat_map(|waiter| waiter.keys.iter().map(|(place, _)| *place));
-        places.collect::<hashbrown::HashSet<_>>().len()
-    }
-
-    /// Fails the commands that are blocked on a dropped store. Its shards must be locked.
-    pub fn refuse_all_of(&self, store: usize, error: &ReplyError) {
-        self.refuse(error, |waiter| waiter.store.index == store);
-    }
-
-    /// Fails the commands that are blocked on shards that this node no longer leads. `holds` selects those shards by
-    /// store index and shard index.
-    pub fn refuse_where(&self, holds: impl Fn((usize, usize)) -> bool) {
-        if self.is_empty() {
-            return;
-        }
-        self.refuse(&NO_LONGER_LED, |waiter| {
-            waiter.keys.iter().any(|(place, _)| holds((place.store, place.shard)))
-        });
-    }
-
-    /// Ends the wait of every command that would change a store that follows a Redis primary.
-    pub fn refuse_writers(&self, registry: &Registry) {
-        self.refuse(&NO_LONGER_LED, |waiter| {
-            waiter.parked.command.spec.flags.has(Flags::WRITE)
-                && registry.following.covers(waiter.store.index)
-        });
-    }
-
-    fn refuse(&self, error: &ReplyError, concerns: impl Fn(&Waiter) -> bool) {
-        let waiters: Vec<_> = self.by_id.lock().values().filter(|waiter| concerns(waiter)).cloned().collect();
-        for waiter in waiters {
-            waiter.parked.refuse(error);
-        }
-    }
-
-    fn get(&self, id: u64) -> Option<Arc<Waiter>> {
-        self.by_id.lock().get(&id).cloned()
-    }
-
-    /// Appends a waiter to the queues of its keys. Their shards must be locked.
-    fn enter(&self, waiter: Waiter, locks: &mut Locks<'_>) -> u64 {
-        let id = self.last_id.fetch_add(1, Relaxed) + 1;
-        for (place, _) in &waiter.keys {
-            if let Some(shard) = locks.shard(*place) {
-                shard.waits().add(place.hash, id);
-            }
-        }
-        let mut by_id = self.by_id.lock();
-        self.groups.fetch_add(usize::from(waiter.awaited.is_group()), Relaxed);
-        by_id.insert(id, Arc::new(waiter));
-        self.count.store(by_id.len(), Relaxed);
-        id
-    }
-
-    fn remove(&self, id: u64) -> Option<Arc<Waiter>> {
-        let mut by_id = self.by_id.lock();
-        let removed = by_id.remove(&id);
-        let group = removed.as_ref().is_some_and(|waiter| waiter.awaited.is_group());
-        self.groups.fetch_sub(usize::from(group), Relaxed);
-        self.count.store(by_id.len(), Relaxed);
-        removed
-    }
-}
-
 impl Drop for Place {
     fn drop(&mut self) {
         // A served waiter was already removed from the queues by the thread that served it.
         let Some(waiter) = self.waiters.remove(self.id) else { return };
         for (place, _) in &waiter.keys {
-            let (place, id) = (*place, self.id);
+            let (place, ticket, touched) = (*place, waiter.ticket, waiter.touched.clone());
             shard_cleanup::later(&self.registry, place.store, place.shard, move |shard| {
-                shard.waits().remove(place.hash, id);
+                shard.waits().remove(place.hash, ticket, touched.as_ref());
             });
         }
     }
@@ -226,20 +126,23 @@ impl Waiter {
             && self.client.forwarder.get().is_some_and(|forwarder| forwarder.is_gone())
     }
 
-    fn find(&self, place: KeyPlace, locks: &mut Locks<'_>, now: u64) -> Found {
-        let Some((_, at)) = self.keys.iter().find(|(key, _)| *key == place) else { return Found::OtherType };
-        let args = self.args.view();
-        let key = HashedKey { bytes: &args[*at], hash: place.hash };
+    fn call(&self) -> Call<'_> {
+        Call { args: self.args.as_ref().unwrap_or(&self.parked.args).view(), ..self.parked.call() }
+    }
+
+    /// Whether a key holds the type that the command waits for.
+    fn finds(&self, place: KeyPlace, locks: &mut Locks<'_>, now: u64) -> bool {
+        let Some((_, at)) = self.keys.iter().find(|(key, _)| *key == place) else { return false };
+        let key = HashedKey { bytes: &self.call().args[*at], hash: place.hash };
         let entry =
             locks.shard(place).and_then(|shard| shard.get(key).filter(|entry| !shard.expired(entry, now)));
-        match (self.awaited, entry.map(|entry| entry.plain())) {
+        matches!(
+            (self.awaited, entry.and_then(|entry| entry.plain())),
             (Awaited::Group { .. }, _)
-            | (Awaited::List, Some(Some(ValueRef::List(_))))
-            | (Awaited::Stream, Some(Some(ValueRef::Stream(_))))
-            | (Awaited::ZSet, Some(Some(ValueRef::ZSet(_)))) => Found::Awaited,
-            (_, Some(_)) => Found::OtherType,
-            (_, None) => Found::Nothing,
-        }
+                | (Awaited::List, Some(ValueRef::List(_)))
+                | (Awaited::Stream { .. }, Some(ValueRef::Stream(_)))
+                | (Awaited::ZSet, Some(ValueRef::ZSet(_)))
+        )
     }
 }
 
@@ -248,13 +151,13 @@ impl Engine {
     pub fn lock(&self, mut keys: Places, writes: bool) -> Result<Locks<'_>, ReplyError> {
         // Many transactions use a single key, and locking one place is faster.
         keys.dedup();
+        let mut further = Places::new();
         if let [only] = keys[..] {
-            let locks = Locks::of_place(&self.registry, only)?;
-            if self.serves_no_waiters(writes) {
+            let mut locks = Locks::of_place(&self.registry, only)?;
+            if self.serves_no_waiters(writes) || !self.add_waiter_keys(&keys, &mut locks, &mut further) {
                 return Ok(locks);
             }
         }
-        let mut further = Places::new();
         loop {
             let mut wanted = Places::from(&keys[..]);
             wanted.extend_from_slice_copy(&further);
@@ -278,23 +181,47 @@ impl Engine {
     /// Adds to `wanted` the unlocked keys that the commands blocked on `keys` touch, transitively. Returns whether
     /// there were any.
     fn add_waiter_keys(&self, keys: &[KeyPlace], locks: &mut Locks<'_>, wanted: &mut Places) -> bool {
-        let (mut seen, mut next): (Vec<u64>, Vec<KeyPlace>) = (Vec::new(), keys.to_vec());
-        let mut missing = false;
-        while let Some(place) = next.pop() {
-            let Some(shard) = locks.shard(place) else { continue };
-            let queue: Vec<u64> = shard.waits().queue(place.hash).filter(|id| !seen.contains(id)).collect();
-            for waiter in queue.iter().filter_map(|id| self.waiters.get(*id)) {
-                for touched in &waiter.touched {
-                    if locks.shard(*touched).is_none() {
-                        missing = true;
-                        wanted.push(*touched);
-                    }
-                    next.push(*touched);
-                }
-            }
-            seen.extend(queue);
+        if !locks.have_waiters_of_several_keys() {
+            return false;
         }
-        missing
+        let before = wanted.len();
+        let mut next: SmallVec<KeyPlace, 16> = keys.iter().copied().filter(|key| locks.cover(*key)).collect();
+        let (mut seen, mut whole) = (SmallVec::<_, KEY_SETS_MAX>::new(), SmallVec::<usize, 2>::new());
+        while let Some(place) = next.pop() {
+            let Some(shard) = locks.shard(place) else {
+                wanted.push(place);
+                continue;
+            };
+            for set in shard.waits().sets(place.hash) {
+                if seen.contains(&(place.store, set.digest)) {
+                    continue;
+                }
+                if seen.len() == KEY_SETS_MAX {
+                    whole.extend((!whole.contains(&place.store)).then_some(place.store));
+                    break;
+                }
+                seen.push((place.store, set.digest));
+                next.extend(self.places_of(place.store, set));
+            }
+        }
+        for store in whole.iter().filter_map(|store| self.registry.get(*store)) {
+            // No client is blocked on a shard that another node leads.
+            let leads = |shard: &usize| {
+                let partition = || self.registry.section(store, *shard).partition;
+                self.registry.streams().is_none_or(|streams| streams.leads(partition()))
+            };
+            let shards = (0..store.keyspace().shards()).filter(leads);
+            let places = shards.map(|shard| KeyPlace { store: store.index(), shard, hash: 0 });
+            wanted.extend(places.filter(|place| !locks.cover(*place)));
+        }
+        wanted.len() > before
+    }
+
+    fn places_of(&self, store: usize, set: &KeySet) -> impl Iterator<Item = KeyPlace> {
+        let keyspace = self.registry.get(store).map(Store::keyspace);
+        set.hashes
+            .iter()
+            .filter_map(move |&hash| Some(KeyPlace { store, shard: keyspace?.shard_of(hash), hash }))
     }
 
     /// Parks a command and queues it on the keys that it waits for.
@@ -306,27 +233,34 @@ impl Engine {
         wait: Wait,
         locks: &mut Locks<'_>,
     ) -> Result<Execution, ReplyError> {
-        // The arguments are stored twice. A forwarded command's batch stays in memory too.
-        let copies = if session.for_peer { 3 } else { 2 };
+        // A forwarded command's batch stays in memory too.
+        let copies = 1 + usize::from(wait.args.is_some()) + usize::from(session.for_peer);
         let bytes = WAITER_BYTES + wait.keys.len() * KEY_BYTES + copies * Transaction::measure(call.args);
         let held = Held::admit(Table::Sessions, bytes)?;
         let parked = Arc::new(Parked::new(call, Some(wait.unserved)));
         let place = |at: usize| Some((KeyPlace::of(&self.registry, session.store, call.args.get(at)?)?, at));
-        let positions = call.command.spec.keys.positions(call.args);
+        let touched: SmallVec<u64, 8> =
+            call.command.spec.keys.positions(call.args).filter_map(place).map(|(key, _)| key.hash).collect();
+        let id = self.waiters.new_id();
         let waiter = Waiter {
             parked: Arc::clone(&parked),
             client: Arc::clone(&session.client),
             store: session.selected(),
             user: session.user.clone(),
             trace: session.trace().map_or(0, |trace| trace.trace_id),
-            args: wait.args.unwrap_or_else(|| call.args.to_owned()),
+            args: wait.args,
             awaited: wait.awaited,
-            retry_at: AtomicU64::new(wait.awaited.retry_at()),
+            ticket: Ticket { line: wait.awaited.line(), id },
             keys: wait.keys.filter_map(place).collect(),
-            touched: positions.filter_map(place).map(|(place, _)| place).collect(),
+            touched: (touched.len() > 1).then(|| KeySet::new(Arc::from(&touched[..]))),
             _held: held,
         };
-        let id = self.waiters.enter(waiter, locks);
+        for (place, _) in &waiter.keys {
+            if let Some(shard) = locks.shard(*place) {
+                shard.waits().add(place.hash, waiter.ticket, waiter.touched.as_ref());
+            }
+        }
+        self.waiters.insert(waiter);
         let place = Place { waiters: Arc::clone(&self.waiters), registry: Arc::clone(&self.registry), id };
         // A timeout that overflows the clock means no timeout.
         let deadline = wait.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
@@ -348,17 +282,10 @@ impl Engine {
 
     /// Retries the blocked commands that time alone can satisfy, such as `XREADGROUP CLAIM`. Called periodically.
     pub fn serve_due(&self, now: u64) {
-        if self.waiters.groups.load(Relaxed) == 0 {
-            return;
-        }
-        let waiters = self.waiters.by_id.lock();
-        let due = waiters.values().filter(|waiter| waiter.retry_at.load(Relaxed) <= now);
-        let places: hashbrown::HashSet<_> =
-            due.flat_map(|waiter| waiter.keys.iter().map(|(place, _)| *place)).collect();
-        drop(waiters);
-        for place in places {
+        for place in self.waiters.due(now) {
             // If a script holds the shard, the next call tries again.
             let Ok(mut locks) = self.lock(Places::from([place]), true) else { continue };
+            self.waiters.forget_retry(place);
             if let Some(shard) = locks.shard(place) {
                 shard.waits().note(place.hash);
             }
@@ -375,43 +302,44 @@ impl Engine {
     }
 
     fn serve_queues<'a>(&'a self, locks: &mut Locks<'a>, mut stamp: Stamp) {
-        let mut changed = std::collections::VecDeque::from(locks.take_changed());
+        let mut changed = VecDeque::new();
+        locks.take_changed(|place| changed.push_back(place));
         if changed.is_empty() {
             return;
         }
         // Keys may have expired during a long command or transaction.
         stamp.now = unix_millis();
+        // The first waiter of each line, oldest first. A line ends at its first waiter that stays blocked.
+        let mut heads = BinaryHeap::new();
+        let by_age = |ticket: Ticket| Reverse((ticket.id, ticket));
         while let Some(place) = changed.pop_front() {
-            let mut last = 0;
-            while let Some(id) = locks.shard(place).and_then(|shard| shard.waits().next(place.hash, last)) {
-                last = id;
-                let Some(waiter) = self.waiters.get(id) else { continue };
-                let is_locked = waiter.touched.iter().all(|touched| locks.shard(*touched).is_some());
-                if !is_locked || waiter.client.close_reason().is_some() {
-                    continue;
-                }
-                match waiter.find(place, locks, stamp.now) {
-                    // Only a consumer group read further back in the queue could be waiting for the deletion.
-                    Found::Nothing if self.waiters.groups.load(Relaxed) == 0 => break,
-                    Found::Nothing | Found::OtherType => continue,
-                    Found::Awaited => {}
-                }
-                split_mix::advance(&mut stamp.seed);
-                let waits = self.run_again(&waiter, stamp, locks);
-                let since = locks.take_changed();
-                if !waits {
-                    // A command that stays blocked changes only its own bookkeeping, which wakes no other waiter.
-                    changed.extend(since);
+            heads.extend(
+                locks.shard(place).into_iter().flat_map(|it| it.waits().heads(place.hash)).map(by_age),
+            );
+            while let Some(Reverse((id, ticket))) = heads.pop() {
+                if let Some(waiter) = self.waiters.get(id).filter(|waiter| self.can_serve(waiter, locks)) {
+                    split_mix::advance(&mut stamp.seed);
+                    if !waiter.finds(place, locks, stamp.now) || self.run_again(&waiter, stamp, locks) {
+                        continue;
+                    }
                     self.waiters.remove(id);
                     for (place, _) in &waiter.keys {
-                        locks
-                            .shard(*place)
-                            .into_iter()
-                            .for_each(|shard| shard.waits().remove(place.hash, id));
+                        if let Some(shard) = locks.shard(*place) {
+                            shard.waits().remove(place.hash, ticket, waiter.touched.as_ref());
+                        }
                     }
+                    locks.take_changed(|place| changed.push_back(place));
                 }
+                heads.extend(
+                    locks.shard(place).and_then(|it| it.waits().next(place.hash, ticket)).map(by_age),
+                );
             }
         }
+    }
+
+    fn can_serve(&self, waiter: &Waiter, locks: &Locks<'_>) -> bool {
+        let is_locked = |set| self.places_of(waiter.store.index, set).all(|place| locks.cover(place));
+        waiter.client.close_reason().is_none() && waiter.touched.as_ref().is_none_or(is_locked)
     }
 
     /// Retries a blocked command. Returns whether it is still blocked.
@@ -422,13 +350,12 @@ impl Engine {
         waiter.parked.answer_if(|| {
             let began = Instant::now();
             let mut reply = ReplyWriter::new(waiter.client.protocol());
-            let call = Call { args: waiter.args.view(), ..waiter.parked.call() };
-            let caller = waiter.caller();
+            let (call, caller) = (waiter.call(), waiter.caller());
             let ran = self.run_under(&call, (stamp, BlockingMode::MayWait), &caller, locks, &mut reply);
             let due = self.submit(locks);
             let result = match ran {
                 Ok((_, Some(wait))) => {
-                    waiter.retry_at.store(wait.awaited.retry_at(), Relaxed);
+                    self.waiters.note_retry(waiter, wait.awaited);
                     return None;
                 }
                 Ok((done, None)) => Ok(done),

@@ -198,7 +198,10 @@ impl Engine {
             None => self.only_pair(call).is_some_and(|keys| context.try_lock_pair(keys)),
         };
         has_them
-            && self.serves_no_waiters(call.command.spec.flags.has(Flags::WRITE))
+            && (self.serves_no_waiters(call.command.spec.flags.has(Flags::WRITE)) || {
+                cold_path();
+                !context.locks().have_waiters_of_several_keys()
+            })
             && context.locks().are_current(&self.registry)
             && context.store().selected() == selected
     }

@@ -212,7 +212,7 @@ impl Registry {
             let taken = shard.take(keyspace.empty_shard());
             shard.forget();
             // `on_removed` wakes the blocked clients.
-            drop(shard.waits().take_changed());
+            shard.waits().take_changed(0, drop);
             taken
         };
         let shards = held.iter_mut().map(take).collect();

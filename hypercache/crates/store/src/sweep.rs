@@ -319,7 +319,7 @@ mod tests {
         let mut sweeper = Sweeper::new(Arc::clone(&registry), telemetry.clone(), listener, unblocker);
         let awaited = keyspace.hashed(b"k7");
         let shard = keyspace.shard_of(awaited.hash);
-        keyspace.lock(shard).waits().add(awaited.hash, 1);
+        keyspace.lock(shard).waits().add(awaited.hash, Default::default(), None);
         let sweep = sweeper.sweep(1299);
         assert!(!sweep.left && sweep.worked >= sweep.longest, "{sweep:?}");
         assert_eq!(*late.0.lock(), [(0, shard)]);

@@ -224,15 +224,17 @@ impl<'a> Locks<'a> {
         }
     }
 
-    /// Takes the keys that changed while clients were blocked on them.
-    pub fn take_changed(&mut self) -> Vec<Place> {
-        let mut changed = Vec::new();
+    /// Passes the keys that changed while clients were blocked on them to `take`.
+    pub fn take_changed(&mut self, mut take: impl FnMut(Place)) {
         for lock in &mut *self.held {
             let (store, shard) = (lock.store(), lock.shard());
-            let hashes = lock.data.waits().take_changed();
-            changed.extend(hashes.into_iter().map(|hash| Place { store, shard, hash }));
+            lock.data.waits().take_changed(0, |hash| take(Place { store, shard, hash }));
         }
-        changed
+    }
+
+    /// Whether a client that is blocked on a locked shard touches several keys.
+    pub fn have_waiters_of_several_keys(&mut self) -> bool {
+        self.held.iter_mut().any(|lock| lock.data.waits().has_sets())
     }
 
     /// Locks all shards of one store. Fails if an overdue script holds one.

@@ -14,10 +14,15 @@ pub enum Awaited {
     List,
     /// A sorted set.
     ZSet,
-    /// A stream.
-    Stream,
+    /// New entries of a stream.
+    Stream {
+        /// A digest of the streams and the IDs.
+        line: u64,
+    },
     /// Any change, because a consumer group reader must also learn that the stream was deleted.
     Group {
+        /// A digest of the group and the idle time of `CLAIM`.
+        line: u64,
         /// When to run the command again even without a change, in milliseconds since the Unix epoch.
         retry_at: Option<u64>,
     },
@@ -29,9 +34,18 @@ impl Awaited {
         matches!(self, Self::Group { .. })
     }
 
-    /// When to run the command again even without a change. `u64::MAX` means never.
-    pub fn retry_at(self) -> u64 {
-        if let Self::Group { retry_at: Some(time) } = self { time } else { u64::MAX }
+    /// When to run the command again even without a change.
+    pub fn retry_at(self) -> Option<u64> {
+        if let Self::Group { retry_at, .. } = self { retry_at } else { None }
+    }
+
+    /// The command's line in the queue of a key. Commands that want the same from the key share a line.
+    pub fn line(self) -> u64 {
+        match self {
+            Self::List => 0,
+            Self::ZSet => 1,
+            Self::Stream { line } | Self::Group { line, .. } => line,
+        }
     }
 }
 
@@ -89,6 +103,16 @@ impl Context<'_> {
         } else {
             wait.unserved.write(reply);
         }
+    }
+
+    /// Runs `change`, which cannot unblock any client of `key`, such as a delivery or an acknowledgement. The key's
+    /// waiters are not retried for it. The key must have been read, so that it cannot expire meanwhile.
+    pub fn without_waking<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Self) -> R) -> R {
+        let (_, at) = self.locate(self.store.index(), key);
+        let changed = self.locks[at].data.waits().changed().len();
+        let result = change(self);
+        self.locks[at].data.waits().take_changed(changed, drop);
+        result
     }
 }
 

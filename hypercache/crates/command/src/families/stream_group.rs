@@ -252,9 +252,10 @@ fn xack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         return Ok(());
     }
     let _reserved = cx.admit_group_change(key, name, 0)?;
-    let acknowledged = cx.change_present_collection(key, |stream: &mut Stream| {
+    let acknowledge = |stream: &mut Stream| {
         stream.change_group(name, |group, _| ids.into_iter().filter(|id| group.acknowledge(*id)).count())
-    })?;
+    };
+    let acknowledged = cx.without_waking(key, |cx| cx.change_present_collection(key, acknowledge))?;
     let acknowledged = acknowledged.flatten().unwrap_or(0);
     cx.changed(acknowledged);
     reply.count(acknowledged);

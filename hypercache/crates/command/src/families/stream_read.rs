@@ -2,6 +2,8 @@
 
 mod request;
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+
 use hypercache_base::budget::Reservation;
 use hypercache_data::value::stream::block::Entry;
 use hypercache_data::value::stream::consumer::ConsumerNumber;
@@ -101,11 +103,17 @@ fn xread(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         write_found(reply, &found, streams);
         return Ok(());
     }
-    match request.wait(Awaited::Stream, since(args, request.ids, &after)) {
+    let line = line_of((request.keys.iter().collect::<SmallVec<_, 4>>().as_slice(), &after));
+    match request.wait(Awaited::Stream { line }, since(args, request.ids, &after)) {
         Some(wait) => cx.wait(wait, reply),
         None => reply.null_array(),
     }
     Ok(())
+}
+
+/// The line of the blocked reads that share `wanted`.
+fn line_of(wanted: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(wanted)
 }
 
 /// The arguments with each `$` replaced by the ID that it resolved to, or `None` if there is no `$`. A
@@ -160,7 +168,8 @@ fn xreadgroup(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     let _reserved = reserve_delivery(cx, &request, &wanted, reply)?;
     let (mut found, mut streams) = (reply.part(), 0);
     for (key, wanted) in request.keys.iter().zip(wanted) {
-        let (served, created) = read_as_consumer(cx, key, &request, wanted, &mut found)?;
+        let (served, created) =
+            cx.without_waking(key, |cx| read_as_consumer(cx, key, &request, wanted, &mut found))?;
         if created {
             cx.changed(1);
             cx.announce(EventClass::Stream, "xgroup-createconsumer", key);
@@ -174,7 +183,8 @@ fn xreadgroup(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         write_found(reply, &found, streams);
         return Ok(());
     }
-    match request.wait(Awaited::Group { retry_at: next_claim(cx, &request) }, None) {
+    let line = line_of((request.group, request.claim));
+    match request.wait(Awaited::Group { line, retry_at: next_claim(cx, &request) }, None) {
         Some(wait) => cx.wait(wait, reply),
         None => reply.null_array(),
     }

@@ -176,7 +176,7 @@ impl Reading {
     ) -> Option<Self> {
         let mut activity = None;
         store.queues.update(key.hash, |it| activity = Some(it.clone()));
-        let blocked = shard.waits().queue(key.hash).count();
+        let blocked = shard.waits().count(key.hash);
         let mut reading = Self { activity: activity?, blocked, ..Self::default() };
         let Some(entry) = shard.see(key).filter(|entry| !entry.expired(now)) else { return Some(reading) };
         reading.depth = match entry.plain()? {

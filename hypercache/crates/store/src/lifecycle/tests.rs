@@ -97,9 +97,9 @@ fn settings_change_but_restructuring_needs_an_empty_store() {
     assert_eq!(store.eviction(), Eviction::Lru);
     drop(registry.remove(b"a", |_| {}).unwrap());
     make(&registry, "a").unwrap();
-    store.keyspace().lock(0).waits().add(9, 1);
+    store.keyspace().lock(0).waits().add(9, Default::default(), None);
     assert!(matches!(registry.alter(b"1", by_session), Err(Refusal::InUse)));
-    store.keyspace().lock(0).waits().remove(9, 1);
+    store.keyspace().lock(0).waits().remove(9, Default::default(), None);
     let (layout, epoch) = (store.layout(), registry.epoch());
     registry.alter(b"1", by_session).unwrap();
     assert!(store.keyspace().by_session() && store.layout() > layout && registry.epoch() > epoch);
