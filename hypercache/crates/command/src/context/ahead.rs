@@ -8,16 +8,16 @@ use hypercache_store::Registry;
 use smallvec::SmallVec;
 
 use crate::Command;
-use crate::context::locks::{Lock, Place};
+use crate::context::locks::{Locks, Place};
 
-/// Prefetches the entries at these places, which must be sorted like the locks.
-pub(super) fn prefetch_keys(held: &[Lock<'_>], places: &[Place]) {
-    let mut locks = held.iter().peekable();
-    let keys = places.iter().filter_map(|place| {
-        while locks.next_if(|lock| (lock.store(), lock.shard()) < (place.store, place.shard)).is_some() {}
-        locks.peek().map(|lock| lock.data.ahead(place.hash))
-    });
-    let mut keys: SmallVec<Ahead<'_>, TOGETHER> = keys.collect();
+/// Prefetches the entries at these locked places.
+pub(super) fn prefetch_keys(locks: &Locks<'_>, places: &[Place]) {
+    let mut keys = SmallVec::<Ahead<'_>, TOGETHER>::with_capacity(places.len());
+    for place in places {
+        if let Ok(at) = locks.position((place.store, place.shard)) {
+            keys.push(locks[at].data.ahead(place.hash));
+        }
+    }
     ahead::prefetch_keys(&mut keys);
 }
 

@@ -2,6 +2,8 @@
 
 use std::ops::{Deref, DerefMut};
 
+use hypercache_data::keyspace::entry::UnixMillis;
+
 use crate::context::locks::Lock;
 
 #[derive(Default)]
@@ -9,19 +11,19 @@ pub(super) enum Held<'a> {
     #[default]
     None,
     One(Lock<'a>),
-    /// Any number of locks.
-    List(Vec<Lock<'a>>),
+    /// Any number of locks, and the time that all their shards are known to have, or 0.
+    List(Vec<Lock<'a>>, UnixMillis),
 }
 
 impl<'a> Held<'a> {
     pub(super) fn with_capacity(locks: usize) -> Self {
-        if locks <= 1 { Self::None } else { Self::List(Vec::with_capacity(locks)) }
+        if locks <= 1 { Self::None } else { Self::List(Vec::with_capacity(locks), 0) }
     }
 
     #[inline]
     pub(super) fn push(&mut self, lock: Lock<'a>) {
         match self {
-            Self::List(locks) => locks.push(lock),
+            Self::List(locks, 0) => locks.push(lock),
             _ => self.insert(self.len(), lock),
         }
     }
@@ -33,10 +35,18 @@ impl<'a> Held<'a> {
                 return;
             }
             Self::One(only) => vec![only],
-            Self::List(locks) => locks,
+            Self::List(locks, _) => locks,
         };
         locks.insert(at, lock);
-        *self = Self::List(locks);
+        *self = Self::List(locks, 0);
+    }
+
+    /// Sets the time of all shards.
+    pub(super) fn set_time(&mut self, now: UnixMillis) {
+        self.iter_mut().for_each(|lock| lock.data.set_time(now));
+        if let Self::List(_, time) = self {
+            *time = now;
+        }
     }
 
     pub(super) fn clear(&mut self) {
@@ -52,7 +62,7 @@ impl<'a> Deref for Held<'a> {
         match self {
             Self::None => &[],
             Self::One(only) => std::slice::from_ref(only),
-            Self::List(locks) => locks,
+            Self::List(locks, _) => locks,
         }
     }
 }
@@ -63,7 +73,7 @@ impl DerefMut for Held<'_> {
         match self {
             Self::None => &mut [],
             Self::One(only) => std::slice::from_mut(only),
-            Self::List(locks) => locks,
+            Self::List(locks, _) => locks,
         }
     }
 }

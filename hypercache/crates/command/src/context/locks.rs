@@ -161,18 +161,15 @@ impl<'a> Locks<'a> {
 
     /// Locks the shards of these places, each once and in ascending order. Fails if an overdue script holds
     /// one of them.
-    pub fn of_places(registry: &'a Registry, mut wanted: Places) -> Result<Self, ReplyError> {
+    pub fn of_places(registry: &'a Registry, wanted: Places) -> Result<Self, ReplyError> {
         let epoch = registry.epoch();
-        wanted.sort_unstable();
-        let mut shards: SmallVec<(usize, usize), 16> =
-            wanted.iter().map(|place| (place.store, place.shard)).collect();
-        shards.dedup();
-        let (held, waited_ns) = lock_in_order(registry, shards.iter().copied())?;
+        let (held, waited_ns) = lock_in_order(registry, distinct_shards(&wanted).iter().copied())?;
+        let locks = Self { held, waited_ns, epoch, ..Self::default() };
         // A command with one or two keys had them prefetched earlier, together with the keys of other requests.
         if wanted.len() > 2 {
-            ahead::prefetch_keys(&held, &wanted);
+            ahead::prefetch_keys(&locks, &wanted);
         }
-        Ok(Self { held, waited_ns, epoch, ..Self::default() })
+        Ok(locks)
     }
 
     /// Locks the shard of one place. Fails if an overdue script holds it.
@@ -285,10 +282,21 @@ impl<'a> Locks<'a> {
     }
 
     fn settle_all(&mut self, registry: &Registry, now: UnixMillis) -> UnixMillis {
-        let (whole, lead) = (self.whole, self.lead.as_deref());
+        if !self.whole {
+            // The commands of a transaction have one time, so only the first visits every shard.
+            if let Held::List(locks, time @ 1..) = &self.held
+                && locks.first().is_some_and(|lock| lock.data.time(now) == *time)
+            {
+                return *time;
+            }
+            let now = self.held.iter().fold(now, |now, lock| lock.data.time(now));
+            self.held.set_time(now);
+            return now;
+        }
         // A replica's shards take their time from the leader, even while everything is locked.
+        let lead = self.lead.as_deref();
         let is_own = |lock: &Lock<'_>| {
-            !whole || registry.get(lock.store()).is_none_or(|store| led(lead, registry, store, lock.shard()))
+            registry.get(lock.store()).is_none_or(|store| led(lead, registry, store, lock.shard()))
         };
         let now = self.held.iter().filter(|lock| is_own(lock)).fold(now, |now, lock| lock.data.time(now));
         self.held.iter_mut().filter(|lock| is_own(lock)).for_each(|lock| lock.data.set_time(now));
@@ -297,7 +305,7 @@ impl<'a> Locks<'a> {
 
     /// Sets the locked shards' time to the original time of a command that is about to be replayed.
     pub fn set_time(&mut self, now: UnixMillis) {
-        self.held.iter_mut().for_each(|lock| lock.data.set_time(now));
+        self.held.set_time(now);
     }
 
     /// The locked shards, as pairs of store and shard index.
@@ -330,10 +338,7 @@ impl<'a> Locks<'a> {
         if places.iter().all(|place| self.cover(*place)) {
             return;
         }
-        let mut wanted: Vec<_> = places.iter().map(|place| (place.store, place.shard)).collect();
-        wanted.sort_unstable();
-        wanted.dedup();
-        self.add_out_of_order(registry, wanted.into_iter());
+        self.add_out_of_order(registry, distinct_shards(places).into_iter());
     }
 
     /// Locks all shards of a store for the running script.
@@ -374,7 +379,9 @@ impl<'a> Locks<'a> {
         if self.held.get(wanted.1).is_some_and(|lock| (lock.store(), lock.shard()) == wanted) {
             return Ok(wanted.1);
         }
-        self.held.binary_search_by_key(&wanted, |lock| (lock.store(), lock.shard()))
+        // Comparing one number needs no branch, which random keys would mispredict.
+        let rank = |store: usize, shard: usize| (store as u64) << 32 | shard as u64;
+        self.held.binary_search_by_key(&rank(wanted.0, wanted.1), |lock| rank(lock.store(), lock.shard()))
     }
 
     /// Starts watching a locked key. Returns its current change count, and whether it exists.
@@ -433,6 +440,27 @@ fn unchanged<L>(registry: &Registry, lock: impl Fn() -> Result<L, ReplyError>) -
             return Ok(locks);
         }
     }
+}
+
+/// The shards of these places, each once and in ascending order. Many keys share few shards, so only those are sorted.
+fn distinct_shards(places: &[Place]) -> SmallVec<(usize, usize), 16> {
+    // A store, a group of 64 shards, and a bit for each of them.
+    let mut groups = SmallVec::<((usize, usize), u64), 4>::new();
+    for &Place { store, shard, .. } in places {
+        match groups.iter_mut().find(|(group, _)| *group == (store, shard / 64)) {
+            Some((_, bits)) => *bits |= 1 << (shard % 64),
+            None => groups.push(((store, shard / 64), 1 << (shard % 64))),
+        }
+    }
+    groups.sort_unstable();
+    let mut shards = SmallVec::with_capacity(groups.iter().map(|(_, bits)| bits.count_ones() as usize).sum());
+    for ((store, group), mut bits) in groups {
+        while bits != 0 {
+            shards.push((store, group * 64 + bits.trailing_zeros() as usize));
+            bits &= bits - 1;
+        }
+    }
+    shards
 }
 
 /// All shards of these stores.
@@ -497,5 +525,16 @@ impl<'a> IndexMut<usize> for Locks<'a> {
             }
             held => &mut held[at],
         }
+    }
+}
+
+#[cfg(test)]
+proptest::proptest! {
+    #[test]
+    fn shards_are_locked_once_and_in_order(mut shards in proptest::collection::vec((0..3_usize, 0..200_usize), 0..300)) {
+        let places: Places = shards.iter().map(|&(store, shard)| Place { store, shard, hash: 0 }).collect();
+        shards.sort_unstable();
+        shards.dedup();
+        assert_eq!(distinct_shards(&places)[..], shards[..]);
     }
 }

@@ -56,6 +56,10 @@ impl Order {
         self.owners[place] = Some(owner);
     }
 
+    pub(super) fn is_newest(&self, place: usize) -> bool {
+        place + 1 == self.owners.len()
+    }
+
     pub(super) fn size(&self, place: usize) -> u64 {
         self.sizes[place]
     }

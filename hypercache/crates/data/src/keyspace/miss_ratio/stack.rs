@@ -47,26 +47,34 @@ impl Stack {
 
     /// Returns a key's depth and moves it to the top. `None` if it is missing or expired.
     pub(super) fn use_key(&mut self, hash: u64, now: UnixMillis) -> Option<Depth> {
-        let Sampled { place, deadline, .. } = self.keys[usize::from(self.number(hash)?)];
+        let number = self.number(hash)?;
+        let Sampled { place, deadline, .. } = self.keys[usize::from(number)];
         if deadline <= now {
             self.remove(hash);
             return None;
         }
         let depth = Depth { above: self.order.after(place), own: self.order.size(place) };
         if depth.above > 0 {
-            self.push_on_top(hash, depth.own, deadline);
+            self.push_on_top(Some(number), hash, depth.own, deadline);
         }
         Some(depth)
     }
 
     /// Puts a key on top, with a new size and deadline.
     pub(super) fn put(&mut self, hash: u64, bytes: u64, deadline: Option<UnixMillis>) {
-        self.push_on_top(hash, bytes, deadline.unwrap_or(UnixMillis::MAX));
+        let (known, deadline) = (self.number(hash), deadline.unwrap_or(UnixMillis::MAX));
+        match known.map(|number| &mut self.keys[usize::from(number)]) {
+            // A hot key is often on top already.
+            Some(key) if self.order.is_newest(key.place) => {
+                key.deadline = deadline;
+                self.order.resize(key.place, bytes);
+            }
+            _ => self.push_on_top(known, hash, bytes, deadline),
+        }
     }
 
-    fn push_on_top(&mut self, hash: u64, bytes: u64, deadline: UnixMillis) {
+    fn push_on_top(&mut self, known: Option<Owner>, hash: u64, bytes: u64, deadline: UnixMillis) {
         self.order.make_room(|number, place| self.keys[usize::from(number)].place = place);
-        let known = self.number(hash);
         let number =
             known.unwrap_or_else(|| self.len().try_into().expect("the sample has a few thousand keys"));
         let sampled = Sampled { hash, place: self.order.push(number, bytes), deadline };
@@ -128,7 +136,7 @@ impl Stack {
     pub(super) fn shrink(&mut self) {
         let before = std::mem::take(self);
         for Sampled { hash, place, deadline } in before.oldest_first() {
-            self.push_on_top(hash, before.order.size(place), deadline);
+            self.push_on_top(None, hash, before.order.size(place), deadline);
         }
     }
 
