@@ -169,6 +169,8 @@ pub const RESHARDING_EXHAUSTED: Share = Share::percent(95);
 pub const FREE_FOR_EXPANSION: Share = Share::one_in(16);
 /// While writes evict keys, hot values may exceed a limit by this until the next write.
 pub const HOT_EXCESS: Share = Share::one_in(1024);
+/// A write that reaches a limit may free this much more than it needs, for the writes that follow.
+pub const FREED_AHEAD: Share = Share::one_in(1024);
 /// A restore may plan to exceed a limit by this. It is below `TOLERATED_EXCESS`, because planned sizes are lower
 /// bounds.
 pub const RESTORE_EXCESS: Share = TOLERATED_EXCESS.halved();

@@ -89,11 +89,13 @@ impl Str {
     }
 
     /// Like `make_growing`, but reserves capacity for `len` bytes, so growing to that length reallocates at
-    /// most once. The spare capacity equals the previous length, up to `SPARE_BYTES_MAX`.
+    /// most once. The spare capacity equals the previous length, up to `SPARE_BYTES_MAX`. It is an eighth of that for
+    /// a string that may be changed only this once, because a full store evicts keys for it.
     pub fn make_room(&mut self, len: usize) -> &mut Vec<u8> {
+        let divisor = if matches!(self, Self::Growing(_)) { 1 } else { 8 };
         let bytes = self.make_growing();
         if len > bytes.capacity() {
-            bytes.reserve_exact(len - bytes.len() + bytes.len().min(SPARE_BYTES_MAX));
+            bytes.reserve_exact(len - bytes.len() + (bytes.len() / divisor).min(SPARE_BYTES_MAX));
         }
         bytes
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 pub use background::Compressor;
 use hypercache_base::memory_policy::data_capacity;
 use hypercache_config::ValueCompression;
-use hypercache_data::keyspace::compression::{Batch, Goal, Pass};
+use hypercache_data::keyspace::compression::{Goal, Pass};
 pub use hypercache_data::keyspace::compression::{Sample, Trial};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::nanoseconds;
@@ -128,15 +128,6 @@ impl Compression {
         let mut changes = self.changes.lock();
         if changes.len() < CHANGES_MAX {
             changes.push(change);
-        }
-    }
-
-    /// `clock` measures the cost. Elapsed time is cheaper to read than CPU time, but wrong for throttled work.
-    fn compress(&self, batch: &mut Batch, clock: impl Fn() -> Duration) {
-        if !batch.is_empty() {
-            let began = clock();
-            batch.compress();
-            self.compressions.add(batch.len(), clock().saturating_sub(began));
         }
     }
 }

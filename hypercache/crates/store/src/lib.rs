@@ -277,7 +277,7 @@ impl Store {
     /// sum, because a few keys can exceed it; a large one needs only one load. Takes no lock.
     pub fn approximate_bytes(&self, limit: u64) -> u64 {
         if limit < EXACT_BELOW {
-            self.census().total_bytes() as u64
+            self.keyspace().total_bytes() as u64
         } else {
             self.keyspace().approximate_bytes() as u64
         }

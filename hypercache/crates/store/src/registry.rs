@@ -458,7 +458,7 @@ impl Registry {
 
     /// The memory of all stores, including hash tables. Takes no lock.
     pub fn used_bytes(&self) -> u64 {
-        self.all().map(|store| store.census().total_bytes() as u64).sum()
+        self.all().map(|store| store.keyspace().total_bytes() as u64).sum()
     }
 
     /// The keys evicted since startup, including those of dropped stores.

@@ -119,7 +119,7 @@ fn setrange(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
 }
 
 fn strlen(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.count(cx.read_string(&args[1])?.map_or(0, StrRef::len));
+    reply.count(cx.read(&args[1]).map_or(Some(0), |entry| entry.string_len()).ok_or(error::WRONG_TYPE)?);
     Ok(())
 }
 

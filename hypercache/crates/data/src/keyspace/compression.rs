@@ -199,15 +199,16 @@ impl Keyspace {
     }
 
     /// Whether a shard may have work for a pass. Takes no lock.
+    #[inline]
     pub fn has_work(&self, shard: usize, pass: Pass) -> bool {
         let (control, published) = (&self.compression, &self.shards[shard].sizes.compression);
+        let has_existing = || published.walked.load(Relaxed) != control.epoch.load(Acquire);
+        let has_hot = || published.hot.load(Relaxed) > 0;
         match pass {
-            Pass::Background => {
-                [Pass::Queued, Pass::Existing, Pass::Hot].iter().any(|it| self.has_work(shard, *it))
-            }
+            Pass::Background => control.is_queued(shard) || has_existing() || has_hot(),
             Pass::Queued => control.is_queued(shard),
-            Pass::Existing => published.walked.load(Relaxed) != control.epoch.load(Acquire),
-            Pass::Hot => published.hot.load(Relaxed) > 0,
+            Pass::Existing => has_existing(),
+            Pass::Hot => has_hot(),
             Pass::Dense => published.walked_dense.load(Relaxed) != control.dense_epoch.load(Acquire),
         }
     }

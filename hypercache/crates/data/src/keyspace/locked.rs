@@ -66,16 +66,24 @@ impl<'a> LockedShard<'a> {
     #[inline(always)]
     pub fn read_at(&mut self, key: HashedKey<'_>, spot: Spot, now: UnixMillis) -> Seen<'_> {
         if self.shard.compressing.is_some() && self.shard.see_at(spot).is_compressed() {
-            self.prepare_read(key, Some(now));
+            self.prepare_read(key, spot, now);
         }
         self.shard.read_at(key, spot, now)
+    }
+
+    #[cold]
+    fn prepare_read(&mut self, key: HashedKey<'_>, spot: Spot, now: UnixMillis) {
+        self.shard.close();
+        if let Some(growth) = self.shard.heat(spot, now) {
+            self.expand_if_room(key, growth);
+        }
     }
 
     /// As `Shard::see`, and frees the copies that earlier lookups have decompressed.
     #[inline]
     pub fn look(&mut self, key: HashedKey<'_>) -> Option<Seen<'_>> {
         if self.shard.compressed(key).is_some() {
-            self.prepare_read(key, None);
+            self.shard.close();
         }
         self.shard.see(key)
     }

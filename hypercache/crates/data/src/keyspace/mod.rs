@@ -348,6 +348,11 @@ impl Keyspace {
         self.census_where(|_| true)
     }
 
+    /// The same as `census().total_bytes()`, but faster.
+    pub fn total_bytes(&self) -> usize {
+        self.shards.iter().map(|slot| slot.sizes.bytes.load(Relaxed) + slot.sizes.table.load(Relaxed)).sum()
+    }
+
     /// Like `census`, for the shards that `holds` selects.
     pub fn census_where(&self, holds: impl Fn(usize) -> bool) -> Census {
         let mut census = Census::default();

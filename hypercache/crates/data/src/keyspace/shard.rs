@@ -393,8 +393,8 @@ impl Shard {
         let result = change(entry, plan);
         entry.share_names(&mut self.shapes, key.hash);
         entry.touch(now);
-        if let Some(compressing) = self.compressing.as_mut().filter(|_| !is_expanded) {
-            compressing.written(key.hash, entry, false);
+        if let Some(compressing) = &mut self.compressing {
+            compressing.changed(key.hash, entry, is_expanded);
         }
         let after = Noted::of(entry);
         protection::note(&mut self.protection, (key.hash, entry), before, after);

@@ -75,7 +75,9 @@ fn step(store: &Store, clock: impl Fn() -> UnixMillis, slices: &mut Slices) -> b
         let Some(mut batch) = taken else { continue };
         has_more |= batch.has_more;
         if !batch.is_empty() {
-            store.compression.compress(&mut batch, thread_time);
+            let began = thread_time();
+            batch.compress();
+            store.compression.compressions.add(batch.len(), thread_time().saturating_sub(began));
             keyspace.lock(index).put_batch(batch);
         }
         slices.step(Duration::ZERO);

@@ -131,15 +131,19 @@ impl Store {
         // These callers have no write to refuse if they free too little. A restore must not evict instead.
         let may_evict = || self.evicts() && self.last_step_of_write() != Step::Dense;
         let may_skip = demand.last.map_or_else(may_evict, |last| last == Step::Existing);
-        for index in (first..first + keyspace.shards()).map(|index| index % keyspace.shards()) {
+        for index in (first..keyspace.shards()).chain(0..first) {
             let (mut has_more, mut expected) = (true, progress.freed);
             while has_more && keyspace.has_work(index, pass) {
                 let done = demand.held.with((keyspace, index), Duration::ZERO, |shard| {
-                    let now = shard.clock();
-                    let mut batch = shard.take_batch(pass, now);
+                    let (now, began) = (shard.clock(), stopwatch());
+                    let batch = shard.take_batch(pass, now);
                     has_more = batch.has_more;
                     expected += batch.recompressed_bytes() / RECOMPRESSION_GAIN_DIVISOR;
-                    self.compression.compress(&mut batch, || Duration::from_nanos(stopwatch()));
+                    if !batch.is_empty() {
+                        // Elapsed time is cheaper to read than CPU time.
+                        let took = Duration::from_nanos(stopwatch().saturating_sub(began));
+                        self.compression.compressions.add(batch.len(), took);
+                    }
                     shard.put_batch(batch) as u64
                 });
                 let Some(freed) = done else {

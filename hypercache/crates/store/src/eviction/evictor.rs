@@ -8,7 +8,7 @@ mod victims;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_base::memory_policy::WAITING_EXCESS;
+use hypercache_base::memory_policy::{FREED_AHEAD, WAITING_EXCESS};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::Value;
 use hypercache_telemetry::nanoseconds;
@@ -73,6 +73,14 @@ impl Scope<'_> {
             Self::All => true,
         }
     }
+}
+
+/// What a write at a limit frees for the next few writes of its size. They then share the cost of finding the work, and
+/// zstd's tables stay in the CPU's cache.
+fn bytes_ahead(wanted: u64, limit: u64) -> u64 {
+    const WRITES: u64 = 7;
+    const BYTES_MAX: u64 = 32 << 10;
+    wanted.saturating_mul(WRITES).min(BYTES_MAX).min(FREED_AHEAD.of(limit))
 }
 
 /// Selects stores.
@@ -339,12 +347,13 @@ impl Evictor {
         let quota = wanted.saturating_mul(2).saturating_add(QUOTA_BYTES_MIN);
         let mut used_bytes = self.used(scope, limit_bytes);
         let over = excess(used_bytes);
+        let ahead = if may_evict && arrival == Arrival::Write { bytes_ahead(wanted, limit_bytes) } else { 0 };
         if over > 0 && wanted <= limit_bytes {
             // A write that would be refused has to free all of the excess.
             let quota = if may_evict { over.min(quota) } else { over };
-            let (may_proceed, compressed) =
-                self.compress_for_write(&|store| scope.covers(store), (over, limit_bytes), quota);
-            if may_proceed {
+            let (among, need) = (&|store: &Store| scope.covers(store), (over + ahead, limit_bytes));
+            let (may_proceed, compressed) = self.compress_for_write(among, need, quota + ahead);
+            if may_proceed || compressed >= over {
                 if quota < over {
                     self.registry.eviction.wake();
                 }
@@ -352,10 +361,10 @@ impl Evictor {
             }
             used_bytes = used_bytes.saturating_sub(compressed);
         }
-        let full = used_bytes + Registry::ENTRY_BYTES_MIN > limit_bytes;
+        let is_full = |used_bytes: u64| used_bytes + Registry::ENTRY_BYTES_MIN > limit_bytes;
         let reached = LimitReached { reason, used_bytes, limit_bytes };
         if !may_evict {
-            return full.then_some(reached);
+            return is_full(used_bytes).then_some(reached);
         }
         if wanted > limit_bytes {
             // The write would not fit even in an empty store, so evict nothing.
@@ -365,7 +374,7 @@ impl Evictor {
         if self.registry.tolerates_write(arrival, over, limit_bytes) {
             return None;
         }
-        let quota = over.min(quota);
+        let quota = if over > 0 { over.min(quota) + ahead } else { 0 };
         let before = freed.bytes;
         let mut end = self.free((scope, None), quota, u32::MAX, now, freed);
         let left = |freed: &Freed| over.saturating_sub(freed.bytes - before);
@@ -384,8 +393,6 @@ impl Evictor {
         if left(freed) > 0 {
             self.registry.eviction.wake();
         }
-        (end == End::Nothing
-            && used_bytes - (freed.bytes - before).min(used_bytes) + Registry::ENTRY_BYTES_MIN > limit_bytes)
-            .then_some(reached)
+        (end == End::Nothing && is_full(used_bytes.saturating_sub(freed.bytes - before))).then_some(reached)
     }
 }

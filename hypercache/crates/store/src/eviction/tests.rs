@@ -154,6 +154,21 @@ fn lru_evicts_the_least_recently_used_keys_until_the_write_fits() {
 }
 
 #[test]
+fn small_writes_to_a_full_store_share_their_evictions_and_keep_it_full() {
+    const LIMIT: u64 = 1 << 20;
+    let (registry, evictor, _) = registry(&[(Rule::Lru, LIMIT)], 0, 4);
+    let store = registry.get(0).unwrap();
+    let write = |key: &u64| {
+        let (freed, _) = evictor.evict_for_write(store, (150, Arrival::Write), *key);
+        set(store, &key.to_le_bytes(), 100, None, *key);
+        freed.is_some()
+    };
+    assert!((0..10_000).filter(write).count() > 0);
+    assert!((10_000..11_000).filter(write).count() < 200);
+    assert!(used(store).abs_diff(LIMIT) < LIMIT / 512);
+}
+
+#[test]
 fn writes_that_eviction_cannot_fit_are_refused_without_emptying_the_store() {
     let (registry, evictor, _) = registry(&[(Rule::None, 10_000), (Rule::VolatileLru, 50_000)], 0, 2);
     let (none, volatile) = (registry.get(0).unwrap(), registry.get(1).unwrap());

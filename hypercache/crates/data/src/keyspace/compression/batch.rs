@@ -1,4 +1,4 @@
-//! Copies of a shard's values, which are compressed without its lock.
+//! The values that one step compresses. The background copies them, and compresses the copies without the shard's lock.
 
 use std::sync::Arc;
 
@@ -17,7 +17,9 @@ const RANDOM_DISTINCT_MIN: u32 = 88;
 #[derive(Debug)]
 pub(in crate::keyspace) struct Job {
     pub hash: u64,
-    pub value: Serialized<'static>,
+    /// `None` if the shard stays locked, so that the value cannot change.
+    pub copy: Option<Serialized<'static>>,
+    pub plain_bytes: usize,
     /// The stored form, if the value was compressed already.
     pub before: Option<Vec<u8>>,
     pub encoded: Option<Vec<u8>>,
@@ -48,13 +50,16 @@ impl Batch {
         self.jobs.iter().filter_map(|job| job.before.as_ref()).map(|before| before.len() as u64).sum()
     }
 
+    /// Compresses the copies.
     pub fn compress(&mut self) {
         let Some(encoder) = &self.encoder else { return };
-        self.jobs.iter_mut().for_each(|job| job.encoded = job.value.encode(encoder, self.is_dense));
+        for Job { copy, encoded, .. } in &mut self.jobs {
+            copy.iter().for_each(|copy| *encoded = copy.encode(encoder, self.is_dense));
+        }
     }
 
     pub(in crate::keyspace) fn is_full(&self) -> bool {
-        Self::is_enough(self.jobs.len(), self.jobs.iter().map(|job| job.value.bytes.len()).sum())
+        Self::is_enough(self.jobs.len(), self.jobs.iter().map(|job| job.plain_bytes).sum())
     }
 
     pub(in crate::keyspace) fn is_enough(values: usize, bytes: usize) -> bool {

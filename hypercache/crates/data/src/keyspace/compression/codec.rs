@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use zstd::zstd_safe;
-use zstd::zstd_safe::{CCtx, CDict, DCtx, DDict};
+use zstd::zstd_safe::{CCtx, CDict, CParameter, DCtx, DDict, DictAttachPref};
 
 pub const LEVEL: i32 = 3;
 /// The level for data that does not fit otherwise. It is several times slower to compress, but not to decompress.
@@ -16,6 +16,10 @@ const FRAME_HEADER: [u8; 6] = [0x28, 0xb5, 0x2f, 0xfd, 0, 0x50];
 const BLOCK_HEADER_BYTES: usize = 3;
 /// The low bits of a block header: the block is the last one, and compressed.
 const LAST_COMPRESSED: u32 = 0b101;
+
+/// Up to this size, searching a dictionary's tables in place is faster than copying them for each value. zstd would
+/// copy them from 16 KiB on.
+const ATTACHED_BYTES_MAX: usize = 256 << 10;
 
 /// A thread frees a larger compression context or buffer after each use.
 const RETAINED_BYTES_MAX: usize = 1 << 20;
@@ -107,8 +111,11 @@ impl Encoder {
         } else if is_dense {
             context.compress_using_cdict(&mut frame, plain, &*self.dense_tables()?).ok()?;
         } else {
-            let tables = self.tables.get_or_init(|| CDict::try_create(&self.content, LEVEL));
-            context.compress_using_cdict(&mut frame, plain, tables.as_ref()?).ok()?;
+            let tables = self.tables.get_or_init(|| CDict::try_create(&self.content, LEVEL)).as_ref()?;
+            let is_short = plain.len() <= ATTACHED_BYTES_MAX;
+            let access = if is_short { DictAttachPref::ForceAttach } else { DictAttachPref::ForceCopy };
+            context.set_parameter(CParameter::ForceAttachDict(access)).ok()?;
+            context.compress_with_cdict(&mut frame, plain, tables).ok()?;
         }
         COMPRESSOR.set(Some(context).filter(|context| context.sizeof() <= RETAINED_BYTES_MAX));
         let blocks = frame.get(frame_header_bytes(*frame.get(4)?)..)?;

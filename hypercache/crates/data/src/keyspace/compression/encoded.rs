@@ -165,13 +165,9 @@ impl<'a> Serialized<'a> {
         Serialized { form, length, heap_bytes, bytes: bytes.into_owned().into() }
     }
 
-    pub(in crate::keyspace) fn is_string(&self) -> bool {
-        self.form == Form::String
-    }
-
     /// Compresses the value, for the dictionary index 0. Returns `None` if zstd has no memory.
     pub(in crate::keyspace) fn encode(&self, encoder: &Encoder, is_dense: bool) -> Option<Vec<u8>> {
-        let mut encoded = Vec::with_capacity(self.bytes.len() / 2 + 16);
+        let mut encoded = Vec::with_capacity(self.bytes.len().min(1024) / 2 + 16);
         encoded.push(self.form as u8 | if is_dense { DENSE } else { 0 });
         encoded.extend(checksum(self.form, &self.bytes).to_le_bytes());
         varint::push(&mut encoded, self.bytes.len());
@@ -202,7 +198,8 @@ impl<'a> Serialized<'a> {
     /// Rebuilds the value, with its original encoding and order of fields.
     pub(in crate::keyspace) fn into_value(self) -> Result<Value, Damaged> {
         if self.form == Form::String {
-            return Ok(Str::Fixed(self.bytes.into_owned().into()).into());
+            // A reply shares a long string instead of copying it.
+            return Ok(Str::Fixed(self.bytes.into_owned().into()).settled().into());
         }
         let limits =
             Limits { hash_listpack_entries: usize::MAX, hash_listpack_value: usize::MAX, ..Limits::DEFAULT };

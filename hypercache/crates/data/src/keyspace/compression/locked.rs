@@ -27,7 +27,8 @@ impl Keyspace {
 }
 
 impl LockedShard<'_> {
-    /// Does a short step of a pass. Returns the values that the caller compresses and then passes to `put_batch`.
+    /// Does a short step of a pass, and returns its values for `put_batch`. For `Pass::Background`, the caller compresses
+    /// them first. Other passes have done that, and the caller must hold the lock until `put_batch`.
     pub fn take_batch(&mut self, pass: Pass, now: UnixMillis) -> Batch {
         let (keyspace, control) = (self.keyspace, &self.keyspace.compression);
         let epochs = [&control.epoch, &control.dense_epoch].map(|epoch| epoch.load(Acquire));
@@ -66,16 +67,11 @@ impl LockedShard<'_> {
         before.saturating_sub(self.entry_bytes())
     }
 
-    /// Prepares a lookup of a compressed value. `now` is set for a read, which expands a value that has become hot.
+    /// Expands a value that has become hot, if there is room for its `growth`.
     #[cold]
-    pub(in crate::keyspace) fn prepare_read(&mut self, key: HashedKey<'_>, now: Option<UnixMillis>) {
-        self.close();
+    pub(in crate::keyspace) fn expand_if_room(&mut self, key: HashedKey<'_>, growth: usize) {
         let keyspace = self.keyspace;
-        if let Some(now) = now
-            && let Some(growth) = self.heat(key, now)
-            && keyspace.compression.goal() != Goal::Force
-            && keyspace.has_room(growth, self.may_keep_hot())
-        {
+        if keyspace.compression.goal() != Goal::Force && keyspace.has_room(growth, self.may_keep_hot()) {
             self.expand_hot(key);
             // Publish immediately, so that `has_room` sees this growth when the same command reads further keys.
             self.publish_sizes();
@@ -114,9 +110,8 @@ impl LockedShard<'_> {
         for pass in [Pass::Existing, Pass::Queued] {
             let mut has_more = true;
             while has_more {
-                let mut batch = self.take_batch(pass, 0);
+                let batch = self.take_batch(pass, 0);
                 has_more = batch.has_more;
-                batch.compress();
                 self.put_batch(batch);
             }
         }

@@ -183,7 +183,7 @@ proptest! {
                     bench.train();
                 }
                 // A worker that is overtaken by the other steps.
-                17 => pending.push((key as usize % 2, bench.keyspace.lock(key as usize % 2).take_batch(Pass::Queued, bench.now))),
+                17 => pending.push((key as usize % 2, bench.keyspace.lock(key as usize % 2).take_batch(Pass::Background, bench.now + 20_000))),
                 18 => for (index, mut batch) in pending.drain(..) {
                     batch.compress();
                     bench.keyspace.lock(index).put_batch(batch);
@@ -309,6 +309,40 @@ fn a_damaged_value_is_reported_and_can_be_overwritten() {
     bench.set(7, Str::Int(1).into());
     assert_eq!(bench.read(7), Some(Ok(Str::Int(1).into())));
     bench.check_figures();
+}
+
+#[test]
+fn a_change_decompresses_its_own_value_once() {
+    let bench = Bench::filled(100);
+    let look = |shard: &mut LockedShard<'_>, key: HashedKey<'_>| shard.look(key).map(|it| it.value().is_ok());
+    let in_shard = |key: &u64| bench.with(*key, |_, key| bench.keyspace.shard_of(key.hash) == 0);
+    let keys: Vec<u64> = (0..100).filter(in_shard).collect();
+    for (looked_at, changed, decompressions) in [(keys[0], keys[0], 1), (keys[1], keys[2], 3)] {
+        bench.with(changed, |shard, key| {
+            look(shard, bench.keyspace.hashed(looked_at.to_string().as_bytes()));
+            assert_eq!(shard.see(key).unwrap().string_len(), Some(text(changed, 8).len()));
+            shard.update(key, bench.now, |_| true, |_| ())
+        });
+        assert_eq!(bench.read(changed), Some(Ok(Str::new(text(changed, 8).as_bytes()).into())));
+        assert_eq!(bench.keyspace.compression_figures().decompressions, decompressions);
+    }
+}
+
+#[test]
+fn an_evicting_store_compresses_neither_random_nor_changed_strings() {
+    let mut bench = Bench::filled(100);
+    bench.keyspace.compression.set_room(u64::MAX, u64::MAX, true);
+    bench.keyspace.compression.restart();
+    bench.pass_seconds(2);
+    bench.set(0, Str::new(&random(0, 1000)).into());
+    assert_eq!(bench.keyspace.compression_figures().backlog, 0);
+    for is_changed in [false, true] {
+        bench.set(1, Str::new(text(1, 1200).as_bytes()).into());
+        is_changed.then(|| bench.with(1, |shard, key| shard.update(key, bench.now, |_| true, |_| ())));
+        bench.pass_seconds(20);
+        assert_eq!(bench.is_compressed(1), !is_changed);
+        assert_eq!(bench.read(1), Some(Ok(Str::new(text(1, 1200).as_bytes()).settled().into())));
+    }
 }
 
 #[test]

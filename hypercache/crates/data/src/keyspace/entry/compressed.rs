@@ -57,6 +57,15 @@ impl Entry {
         self.plain().map_or_else(|| self.plain_bytes(), ValueRef::unpacked_bytes)
     }
 
+    /// The length of a string, or `None` for another type.
+    #[inline]
+    pub fn string_len(&self) -> Option<usize> {
+        match self.plain() {
+            Some(value) => value.as_str().map(StrRef::len),
+            None => self.summary().filter(|summary| summary.form == Form::String).map(|it| it.length),
+        }
+    }
+
     /// The number of elements of a hash, list, set or sorted set, and otherwise 0.
     pub fn elements(&self) -> usize {
         match self.plain() {

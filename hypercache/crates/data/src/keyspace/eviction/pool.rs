@@ -26,14 +26,14 @@ pub struct Pool {
 impl Pool {
     /// Adds a candidate, unless the pool is full of candidates that rank at least as high.
     pub fn offer(&mut self, candidate: Candidate) {
+        // Most candidates end here. An older, higher rank of the same key is corrected when that is taken.
+        if self.ascending.len() == CANDIDATES_MAX && self.ascending[0].rank >= candidate.rank {
+            return;
+        }
         let same = |known: &Candidate| (known.shard, known.hash) == (candidate.shard, candidate.hash);
         if let Some(known) = self.ascending.iter().position(same) {
             self.ascending.remove(known);
-        }
-        if self.ascending.len() == CANDIDATES_MAX {
-            if self.ascending[0].rank >= candidate.rank {
-                return;
-            }
+        } else if self.ascending.len() == CANDIDATES_MAX {
             self.ascending.remove(0);
         }
         let at = self.ascending.partition_point(|known| known.rank <= candidate.rank);

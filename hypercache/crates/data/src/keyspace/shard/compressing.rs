@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 pub(in crate::keyspace) use selection::Orders;
 
-use crate::keyspace::compression::encoded::Serialized;
+use crate::keyspace::compression::encoded::{Serialized, Summary};
 use crate::keyspace::compression::{Damaged, Dictionary, Figures, Job, encoded};
 use crate::keyspace::entry::Entry;
 use crate::keyspace::key::HashedKey;
@@ -47,6 +47,8 @@ struct Used {
 /// A list of decompressed copies, which grows through a shared reference.
 struct Opened {
     value: Value,
+    /// The hash of its key, and the summary with its checksum.
+    source: (u64, Option<Summary>),
     next: OnceCell<Box<Opened>>,
 }
 
@@ -148,12 +150,12 @@ impl Shard {
     /// As `decompress`, but the shard keeps the copy until `close`.
     #[cold]
     pub(in crate::keyspace) fn open(&self, entry: &Entry) -> Result<ValueRef<'_>, Damaged> {
-        let value = self.decompress(entry)?;
+        let (value, source) = (self.decompress(entry)?, (self.table.hash_of(entry), entry.summary()));
         let mut last = &self.compressing.as_ref().ok_or(Damaged)?.opened;
         while let Some(opened) = last.get() {
             last = &opened.next;
         }
-        Ok(last.get_or_init(|| Box::new(Opened { value, next: OnceCell::new() })).value.view())
+        Ok(last.get_or_init(|| Box::new(Opened { value, source, next: OnceCell::new() })).value.view())
     }
 
     pub(in crate::keyspace) fn close(&mut self) {
@@ -172,9 +174,10 @@ impl Shard {
     /// result. `None` if the entry's value has changed.
     pub(in crate::keyspace) fn sizes_of(&self, job: &Job) -> Option<(usize, usize, usize)> {
         let entry = self.table.find_by(job.hash, |_| true)?;
-        let is_unchanged = match &job.before {
-            Some(before) => entry.encoded() == Some(before),
-            None => entry.plain().and_then(Serialized::of).is_some_and(|value| value == job.value),
+        let is_unchanged = match (&job.before, &job.copy) {
+            (_, None) => true,
+            (Some(before), _) => entry.encoded() == Some(before),
+            (None, copy) => entry.plain().and_then(Serialized::of) == *copy,
         };
         let encoded = job.encoded.as_ref().filter(|_| is_unchanged)?;
         Some((entry.footprint(), entry.plain_footprint(), entry.footprint_with_text(encoded.len())))
@@ -207,9 +210,11 @@ impl Shard {
     /// Makes a compressed value raw. Returns false if it is missing or damaged.
     pub(in crate::keyspace) fn expand(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> bool {
         let wanted = |entry: &Entry| entry.is_compressed() && wanted(entry);
-        let Some(Ok(value)) = self.table.find_by(hash, wanted).map(|entry| self.decompress(entry)) else {
-            return false;
-        };
+        let Some(entry) = self.table.find_by(hash, wanted) else { return false };
+        // Most commands look at a value before they change it.
+        let opened = self.compressing.as_mut().and_then(|state| state.opened.take());
+        let own = opened.filter(|opened| opened.source == (hash, entry.summary()));
+        let Ok(value) = own.map_or_else(|| self.decompress(entry), |own| Ok(own.value)) else { return false };
         self.represent(hash, wanted, |entry| entry.put_plain(value));
         true
     }

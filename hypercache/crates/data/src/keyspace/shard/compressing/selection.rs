@@ -15,6 +15,9 @@ use crate::keyspace::entry::{Entry, TICKS_PER_SECOND, Ticks, UnixMillis, ticks};
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::compressing::Compressing;
+use crate::keyspace::table::Spot;
+use crate::value::string::StrRef;
+use crate::value::view::ValueRef;
 
 /// The marks of a raw entry. That of a compressed entry counts its reads in quick succession.
 const UNQUEUED: u8 = 0;
@@ -72,6 +75,8 @@ pub(super) struct Queues {
     walks: [Walk; 2],
     /// The length of `written` at which it is mostly stale.
     written_max: usize,
+    /// Whether writes were evicting keys at the last step. They then pay for each value that is queued.
+    is_evicting: bool,
 }
 
 impl Queues {
@@ -104,6 +109,7 @@ impl Queues {
         {
             *walk = Walk { epoch, next: (orders.goal != Goal::Keep && epoch != 0).then_some(0) };
         }
+        self.is_evicting = orders.is_evicting && orders.goal == Goal::Compress;
         self.written_max = 2 * keys + STALE_HASHES_MAX;
         if self.bytes_min == 0 {
             (self.written, self.hot) = Default::default();
@@ -131,13 +137,28 @@ impl Queues {
     }
 }
 
+fn is_random(entry: &Entry) -> bool {
+    entry.plain().and_then(ValueRef::as_str).is_some_and(|string| Batch::looks_random(&string.bytes()))
+}
+
 impl Compressing {
+    /// As `written`, for a change in place. Expanding the value has queued it already. A long string does not show that
+    /// it was changed, so it is taken out of the queue if a write would have to compress it again.
+    #[inline(never)]
+    pub(in crate::keyspace::shard) fn changed(&mut self, hash: u64, entry: &mut Entry, is_expanded: bool) {
+        if self.queues.is_evicting && matches!(entry.plain(), Some(ValueRef::Str(StrRef::Long(_)))) {
+            entry.set_mark(UNQUEUED);
+        } else if !is_expanded {
+            self.written(hash, entry, false);
+        }
+    }
+
     /// Queues an entry that was just written. The mark of one that was compressed has another meaning.
     #[inline(never)]
     pub(in crate::keyspace::shard) fn written(&mut self, hash: u64, entry: &mut Entry, was_compressed: bool) {
         let queues = &mut self.queues;
         match if was_compressed { UNQUEUED } else { entry.mark() } {
-            UNQUEUED if queues.is_candidate(entry) => {
+            UNQUEUED if queues.is_candidate(entry) && !(queues.is_evicting && is_random(entry)) => {
                 entry.set_mark(if was_compressed { REWRITTEN } else { WRITTEN });
                 queues.written_bytes += entry.plain_bytes() as u64;
                 queues.written.push_back(hash);
@@ -195,8 +216,8 @@ impl Shard {
     }
 
     /// Counts a read of a compressed value at `now`. Returns the bytes that expanding it adds, if it is hot.
-    pub(in crate::keyspace) fn heat(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<usize> {
-        let entry = self.table.find_mut(key.hash, key.bytes)?;
+    pub(in crate::keyspace) fn heat(&mut self, spot: Spot, now: UnixMillis) -> Option<usize> {
+        let entry = self.table.at_mut(spot);
         let idle = entry.idle_ticks(now);
         let earlier = if idle < COLD_AFTER_READS { entry.mark() } else { 0 };
         entry.set_mark((earlier + 1).min(READS_BEFORE_EXPANSION));
@@ -302,13 +323,17 @@ impl Shard {
         if is_candidate && self.is_hot(entry, orders) {
             return self.keep_hot(hash);
         }
-        let value = (is_candidate || entry.is_compressed()).then(|| self.serialize(entry)).flatten();
-        let is_hopeless = is_candidate
-            && orders.goal != Goal::Force
-            && value.as_ref().is_some_and(|value| value.is_string() && Batch::looks_random(&value.bytes));
-        if let Some(value) = value.filter(|_| !is_hopeless) {
-            let before = entry.encoded().map(<[u8]>::to_vec);
-            batch.jobs.push(Job { hash, value: value.into_owned(), before, encoded: None });
+        let is_wanted =
+            entry.is_compressed() || is_candidate && (orders.goal == Goal::Force || !is_random(entry));
+        if let Some(value) = is_wanted.then(|| self.serialize(entry)).flatten() {
+            let (before, plain_bytes) = (entry.encoded().map(<[u8]>::to_vec), value.bytes.len());
+            let (copy, encoded) = match &batch.encoder {
+                Some(encoder) if orders.pass != Pass::Background => {
+                    (None, value.encode(encoder, batch.is_dense))
+                }
+                _ => (Some(value.into_owned()), None),
+            };
+            batch.jobs.push(Job { hash, copy, plain_bytes, before, encoded });
         }
         if let Some(entry) = self.table.find_by_mut(hash, |entry| !entry.is_compressed()) {
             entry.set_mark(UNQUEUED);
