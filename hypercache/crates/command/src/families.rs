@@ -1,6 +1,7 @@
 //! The families of data commands, one file each with its table entries and handlers, and the entries of the
 //! script commands.
 
+mod algebra;
 pub mod bit;
 pub mod bitfield;
 pub mod bloom;

@@ -185,8 +185,8 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let mut numbers = sampling::numbers(cx, len, if popped == 1 { -1 } else { popped as i64 });
     let mark = reply.len();
     if let Some(set) = cx.seen_collection::<Set>(key) {
-        cx.memory()
-            .reply(reply, |reply| numbers.iter().for_each(|number| write_element(reply, set.nth(*number))))?;
+        let members = set.pick(&numbers).into_iter();
+        cx.memory().reply(reply, |reply| members.for_each(|member| write_element(reply, member)))?;
     }
     if cx.is_recorded(cx.store().index()) {
         cx.reserve_record(cx.store().index(), key, reply.len() - mark)?;
@@ -197,10 +197,8 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     // A member's index depends on the set's history, so the command is recorded as `SREM`.
     let mut kept = cx.is_recorded(cx.store().index()).then(|| vec![b"SREM".to_vec(), key.to_vec()]);
     cx.change_present_collection(key, |set: &mut Set| {
-        for number in numbers {
-            kept.iter_mut().for_each(|kept| kept.push(set.nth(number).to_vec()));
-            set.remove_nth(number);
-        }
+        kept.iter_mut().for_each(|kept| kept.extend(set.pick(&numbers).into_iter().map(Element::to_vec)));
+        set.remove_all(&numbers);
     })?;
     if let Some(request) = kept {
         cx.record_instead(cx.store().index(), request);

@@ -1,7 +1,6 @@
 //! Set union, intersection and difference.
 
-use std::collections::HashSet;
-
+use hashbrown::HashSet;
 use hypercache_data::value::DataType;
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::set::Set;
@@ -11,6 +10,7 @@ use hypercache_resp::{Args, Cursor, ReplyWriter};
 use crate::args::integer_in;
 use crate::context::EventClass;
 use crate::context::memory::{ELEMENT_BYTES, element_bytes};
+use crate::families::algebra::{Source, count_common, difference};
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Tip, bind};
 use crate::{Context, Outcome, ReplyError, error};
 
@@ -88,23 +88,21 @@ fn read_sets<'c>(cx: &'c mut Context<'_>, keys: Args<'_>) -> Result<Vec<Option<&
 /// Combines several sets, and passes each resulting member to the callback.
 type Combine = fn(&[Option<&Set>], &mut dyn FnMut(Element<'_>));
 
+fn sources<'s>(sets: &[Option<&'s Set>]) -> impl Iterator<Item = Source<'s>> {
+    sets.iter().map(|set| set.map_or(Source::Nothing, Source::Set))
+}
+
 /// The members that are in all sets, in the order of the smallest set.
-fn intersection<'s>(sets: &[Option<&'s Set>]) -> impl Iterator<Item = Element<'s>> {
+fn intersect(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
     let mut sets = sets.iter().copied().collect::<Option<Vec<&Set>>>().unwrap_or_default();
     sets.sort_by_key(|set| set.len());
-    let smallest = sets.first().copied();
-    let in_all = move |member: &Element<'_>| sets.iter().skip(1).all(|set| set.contains(*member));
-    smallest.into_iter().flat_map(Set::iter).filter(in_all)
+    let Some(&smallest) = sets.first() else { return };
+    sets.retain(|set| !std::ptr::eq(*set, smallest));
+    smallest.iter().filter(|member| sets.iter().all(|set| set.contains(*member))).for_each(found);
 }
 
-fn intersect(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
-    intersection(sets).for_each(found);
-}
-
-/// The members of the first set that are in no other, in that set's order.
 fn subtract(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
-    let Some((Some(first), others)) = sets.split_first() else { return };
-    first.iter().filter(|member| !others.iter().flatten().any(|set| set.contains(*member))).for_each(found);
+    difference(sources(sets)).for_each(|(member, _)| found(member));
 }
 
 /// All members. One that is in several sets is repeated.
@@ -192,7 +190,7 @@ fn sintercard(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     }
     let keys = args.first(2 + count).from(2);
     let sets = read_sets(cx, keys)?;
-    reply.count(intersection(&sets).take(if limit == 0 { usize::MAX } else { limit }).count());
+    reply.count(count_common(sources(&sets), if limit == 0 { usize::MAX } else { limit }));
     Ok(())
 }
 

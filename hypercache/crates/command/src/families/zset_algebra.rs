@@ -3,16 +3,13 @@
 
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use hypercache_data::value::DataType;
-use hypercache_data::value::element::Element;
 use hypercache_data::value::limits::Limits;
-use hypercache_data::value::set::Set;
-use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::zset::{Pair, ZSet};
 use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::{integer, integer_in};
 use crate::context::memory::{ELEMENT_BYTES, Memory, element_bytes};
+use crate::families::algebra::{Scored, Source, count_common, difference};
 use crate::families::zset::write_pairs;
 use crate::families::zset_bounds;
 use crate::families::zset_range::store;
@@ -93,56 +90,6 @@ enum Operation {
     Intersect,
     Subtract,
     Unite,
-}
-
-/// An input of the operation.
-#[derive(Debug, Clone, Copy)]
-enum Source<'c> {
-    Nothing,
-    Set(&'c Set),
-    ZSet(&'c ZSet),
-}
-
-/// A member with the score it has in a source.
-type Scored<'c> = (Element<'c>, f64);
-
-impl<'c> Source<'c> {
-    /// Returns `None` unless the value is a set or a sorted set.
-    fn of(value: ValueRef<'c>) -> Option<Self> {
-        value.as_set().map(Self::Set).or_else(|| value.as_zset().map(Self::ZSet))
-    }
-
-    fn len(self) -> usize {
-        match self {
-            Self::Nothing => 0,
-            Self::Set(set) => set.len(),
-            Self::ZSet(zset) => zset.len(),
-        }
-    }
-
-    fn heap_bytes(self) -> usize {
-        match self {
-            Self::Nothing => 0,
-            Self::Set(set) => set.heap_bytes(),
-            Self::ZSet(zset) => zset.heap_bytes(),
-        }
-    }
-
-    fn score(self, member: Element<'_>) -> Option<f64> {
-        match self {
-            Self::Nothing => None,
-            Self::Set(set) => set.contains(member).then_some(1.0),
-            Self::ZSet(zset) => zset.score_of(member),
-        }
-    }
-
-    fn iter(self) -> Box<dyn Iterator<Item = Scored<'c>> + 'c> {
-        match self {
-            Self::Nothing => Box::new(std::iter::empty()),
-            Self::Set(set) => Box::new(set.iter().map(|member| (member, 1.0))),
-            Self::ZSet(zset) => Box::new(zset.iter().map(|pair| (pair.member, pair.score))),
-        }
-    }
 }
 
 /// How a member's scores from several sources are combined.
@@ -270,12 +217,12 @@ impl<'c> Inputs<'c> {
         let bytes = |(member, _): Scored<'_>| ELEMENT_BYTES + element_bytes(member.text_len());
         let _reserved = memory.scratch_within(bound, || match operation {
             Operation::Intersect => self.intersection().map(bytes).sum(),
-            Operation::Subtract => self.difference().map(bytes).sum(),
+            Operation::Subtract => difference(self.unweighted()).map(bytes).sum(),
             Operation::Unite => bound,
         })?;
         let found = match operation {
             Operation::Intersect => self.intersection().collect(),
-            Operation::Subtract => self.difference().collect(),
+            Operation::Subtract => difference(self.unweighted()).collect(),
             Operation::Unite => self.union(),
         };
         Ok(ZSet::of(found.into_iter().map(|(member, score)| Pair { member, score }).collect(), &self.limits))
@@ -331,11 +278,8 @@ impl<'c> Inputs<'c> {
         })
     }
 
-    fn difference(&self) -> impl Iterator<Item = Scored<'c>> {
-        let first = self.sources.first().map_or(Source::Nothing, |(first, _)| *first);
-        first.iter().filter(|(member, _)| {
-            self.sources.iter().skip(1).all(|(other, _)| other.score(*member).is_none())
-        })
+    fn unweighted(&self) -> impl Iterator<Item = Source<'c>> {
+        self.sources.iter().map(|(source, _)| *source)
     }
 }
 
@@ -368,7 +312,7 @@ fn write_stored(
 
 fn zintercard(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let inputs = read(cx, args, 1, "zintercard", COUNTED)?;
-    reply.count(inputs.intersection().take(inputs.limit).count());
+    reply.count(count_common(inputs.unweighted(), inputs.limit));
     Ok(())
 }
 

@@ -53,7 +53,7 @@ impl Set {
     }
 
     /// The index of a member.
-    fn find(&self, member: Element<'_>) -> Option<usize> {
+    pub fn find(&self, member: Element<'_>) -> Option<usize> {
         match &self.0 {
             Form::Integers(integers) => integers.find(member.number()?).ok(),
             Form::Packed(members) => compact::position(members.bytes(), Encoded::new(member).raw()),
@@ -136,7 +136,9 @@ impl Set {
 
     /// The members at these indexes.
     pub fn pick(&self, numbers: &[usize]) -> Vec<Element<'_>> {
-        let Form::Packed(members) = &self.0 else { return numbers.iter().map(|at| self.nth(*at)).collect() };
+        let (Form::Packed(members), [_, _, ..]) = (&self.0, numbers) else {
+            return numbers.iter().map(|at| self.nth(*at)).collect();
+        };
         let mut all = Vec::with_capacity(members.len());
         all.extend(compact::iter(members.bytes()));
         numbers.iter().map(|at| all[*at].element()).collect()
@@ -151,6 +153,16 @@ impl Set {
             }
             Form::Table(records) => records.remove(number),
         }
+    }
+
+    /// Removes the members at these descending indexes.
+    pub fn remove_all(&mut self, numbers: &[usize]) {
+        if let Form::Table(records) = &mut self.0
+            && records.try_remove_in_bulk(numbers).is_some()
+        {
+            return;
+        }
+        numbers.iter().for_each(|number| self.remove_nth(*number));
     }
 
     /// All members, in an order that depends only on the operations applied to the set.

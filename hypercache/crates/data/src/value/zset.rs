@@ -176,7 +176,7 @@ impl ZSet {
     pub fn remove_range(&mut self, ranks: std::ops::Range<usize>) {
         match &mut self.0 {
             Form::Packed(packed) => packed.remove(ranks),
-            Form::Large(large) => ranks.rev().for_each(|rank| large.remove(rank)),
+            Form::Large(large) => large.remove(ranks),
         }
     }
 

@@ -40,8 +40,10 @@ impl Times {
 
     pub(super) fn remove(&mut self, deadline: Option<u64>, slot: u32) {
         if let (Some(deadline), Some(tree)) = (deadline, &mut self.ordered) {
-            let removed = tree.remove(tree.rank(&before(deadline, slot)));
-            debug_assert_eq!(removed, Entry::of_ordinal(deadline, slot));
+            let rank = tree.rank(&before(deadline, slot));
+            tree.remove(rank..rank + 1, |removed| {
+                debug_assert_eq!(removed, Entry::of_ordinal(deadline, slot))
+            });
         }
     }
 

@@ -7,6 +7,7 @@
 
 use crate::value::directory::Directory;
 use crate::value::records::Position;
+use crate::value::records::renumbering::Renumbering;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::size_class::size_class;
 
@@ -104,6 +105,40 @@ impl Index {
         }
     }
 
+    /// Replaces a slot that is in the index with a lower one.
+    pub(super) fn lower(&mut self, hash: Position, old: u32, new: u32) {
+        let segment = &mut self.segments[self.directory.segment_of_short(hash)];
+        let mut place = segment.lower_bound(pack(hash, old));
+        while place > 0 && segment.slots[place - 1] > pack(hash, new) {
+            segment.slots[place] = segment.slots[place - 1];
+            place -= 1;
+        }
+        segment.slots[place] = pack(hash, new);
+    }
+
+    /// Drops the removed slots and updates the others, in one pass.
+    pub(super) fn renumber(&mut self, renumbering: &Renumbering) {
+        for Segment { slots, .. } in &mut self.segments {
+            slots.retain_mut(|slot| {
+                let (old, mut new) = (*slot as u32, *slot as u32);
+                renumbering.apply(&mut new);
+                *slot = pack(hash_of(*slot), new);
+                !renumbering.is_removed(old)
+            });
+            // Slots with the same hash may have changed their order.
+            slots.sort_unstable();
+        }
+        // Go backwards, because each join searches the directory from its start for siblings that are still split.
+        let mut next = Some(Position::MAX);
+        while let Some(hash) = next {
+            let depth = self.depth_at(hash);
+            self.join(hash);
+            if self.depth_at(hash) == depth {
+                next = (hash & !(Position::MAX >> depth)).checked_sub(1);
+            }
+        }
+    }
+
     /// Visits at least `count` slots in hash order, starting at `from`. Slots with the same hash are visited
     /// together. Returns the next cursor, or `None` at the end.
     pub(super) fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(u32)) -> Option<Position> {
@@ -143,9 +178,13 @@ impl Index {
             + self.segments.capacity() * size_of::<Segment>()
     }
 
+    fn depth_at(&self, hash: Position) -> u32 {
+        self.segments[self.directory.segment_of_short(hash)].depth
+    }
+
     /// The first hash of the next segment, or `None` if `hash` is in the last.
     fn segment_end(&self, hash: Position) -> Option<Position> {
-        let shift = HASH_BITS - self.segments[self.directory.segment_of_short(hash)].depth;
+        let shift = HASH_BITS - self.depth_at(hash);
         Position::try_from(((u64::from(hash) >> shift) + 1) << shift).ok()
     }
 

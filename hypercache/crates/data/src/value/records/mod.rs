@@ -7,6 +7,7 @@ mod blocks;
 mod chunks;
 pub mod cursor;
 mod index;
+mod renumbering;
 mod vector;
 
 use std::marker::PhantomData;
@@ -16,6 +17,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::value::element::compact::{self, Raw};
 use crate::value::records::cursor::SEED;
 use crate::value::records::index::Index;
+use crate::value::records::renumbering::Renumbering;
 use crate::value::records::vector::Vector;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::shareable::Merge;
@@ -25,6 +27,10 @@ use crate::value::size_class::size_class;
 const UNINDEXED_MAX: usize = 16;
 /// The index is dropped below this many records. The gap to `UNINDEXED_MAX` avoids an immediate rebuild.
 const INDEXED_MIN: usize = 8;
+/// A removal is done in bulk from this many records, if they are also at least one in `BULK_RATIO`. One pass over the
+/// index is then cheaper than a search for each record.
+const BULK_MIN: usize = 16;
+const BULK_RATIO: usize = 128;
 
 /// How a kind of record is laid out. No record is empty.
 pub(super) trait Layout: std::fmt::Debug + Clone {
@@ -107,15 +113,26 @@ impl<L: Layout> Records<L> {
             let (last, hash_of) = (self.records.len() - 1, |at| hash(L::key(self.records.get(at))));
             index.remove(hash_of(at), slot(at));
             if at != last {
-                let moved = hash_of(last);
-                index.remove(moved, slot(last));
-                index.insert(moved, slot(at));
+                index.lower(hash_of(last), slot(last), slot(at));
             }
         }
         self.records.swap_remove(at);
-        if self.len() < INDEXED_MIN {
-            self.index = None;
+        self.index.take_if(|_| self.records.len() < INDEXED_MIN);
+    }
+
+    /// Has the effect of `remove` for each of these descending numbers. Does nothing and returns `None` if they are
+    /// too few to pay for a pass over the index.
+    pub fn try_remove_in_bulk(&mut self, numbers: &[usize]) -> Option<Renumbering> {
+        if numbers.len() < BULK_MIN.max(self.len() / BULK_RATIO) {
+            return None;
         }
+        let renumbering = Renumbering::new(self.len(), numbers);
+        numbers.iter().for_each(|at| self.records.swap_remove(*at));
+        self.index.take_if(|_| self.records.len() < INDEXED_MIN);
+        if let Some(index) = &mut self.index {
+            index.renumber(&renumbering);
+        }
+        Some(renumbering)
     }
 
     /// Visits at least `count` records in hash order, starting at `from`. Returns the next cursor, or `None`

@@ -176,6 +176,34 @@ proptest! {
         }
     }
 
+    #[test]
+    fn a_bulk_removal_equals_single_removals(
+        len in 100..2000_u32,
+        share in 1..=32_u32,
+        seed in any::<u32>(),
+        is_shared in any::<bool>(),
+    ) {
+        let mut single = dense();
+        (0..len).for_each(|number| single.push(&[&record(number, number as u8)]));
+        let is_chosen = |at: &u32| at.is_multiple_of(6) || at.wrapping_mul(seed) >> 27 < share;
+        let numbers: Vec<_> = (0..len).rev().filter(is_chosen).map(|at| at as usize).collect();
+        let mut bulk = single.clone();
+        let _view = is_shared.then(|| bulk.share());
+        let renumbering = bulk.try_remove_in_bulk(&numbers).unwrap();
+        numbers.iter().for_each(|at| single.remove(*at));
+        prop_assert!(bulk.iter().eq(single.iter()));
+        for old in 0..len {
+            let mut new = old;
+            renumbering.apply(&mut new);
+            let expected = (!is_chosen(&old)).then_some(new as usize);
+            prop_assert_eq!([find(&bulk, old), find(&single, old)], [expected; 2]);
+        }
+        prop_assert_eq!(scanned(&mut bulk, 50, |_| {}).len(), single.len());
+        if !is_shared {
+            assert_counted(&bulk);
+        }
+    }
+
     /// The collection grows and shrinks during the scan.
     #[test]
     fn a_scan_returns_every_record_that_exists_throughout(

@@ -1,6 +1,9 @@
 //! The large sorted set encoding: one record per member, indexed by a hash table and ordered by a tree.
 
 use std::cmp::Ordering;
+use std::ops::Range;
+
+use smallvec::SmallVec;
 
 use crate::value::element::Element;
 use crate::value::element::compact::Raw;
@@ -48,7 +51,8 @@ impl Large {
     }
 
     pub(super) fn rank(&self, member: &[u8], score: f64) -> usize {
-        self.tree.rank(&|entry| order(&self.records, entry, member, score).is_lt())
+        let order = order(&self.records, member, score);
+        self.tree.rank(&|entry| order(entry).is_lt())
     }
 
     /// See `ZSet::rank_by_score`.
@@ -77,23 +81,32 @@ impl Large {
         let (slot, record) = self.records.find(key(member))?;
         let (_, old) = split(record);
         if old != score {
-            self.tree.remove(self.rank(member, old));
+            let rank = self.rank(member, old);
+            self.tree.remove(rank..rank + 1, drop);
             self.records.replace(slot, &[&score.to_le_bytes(), member]);
             self.place(slot, member, score);
         }
         Some(old)
     }
 
-    /// Removes the pair of a rank.
-    pub(super) fn remove(&mut self, rank: usize) {
-        let (slot, last) = (self.tree.remove(rank).slot, self.len() as u32 - 1);
-        if slot != last {
-            // The last record moves into the freed slot.
-            let (member, score) = split(self.records.get(last as usize));
-            let moved = self.rank(member, score);
-            self.tree.set_slot(moved, slot);
+    /// Removes the pairs of these ranks. The last records move into the freed slots.
+    pub(super) fn remove(&mut self, ranks: Range<usize>) {
+        let Self { records, tree } = self;
+        let mut slots = SmallVec::<usize, 16>::new();
+        tree.remove(ranks, |entry| slots.push(entry.slot as usize));
+        slots.sort_unstable_by(|left, right| right.cmp(left));
+        if let Some(renumbering) = records.try_remove_in_bulk(&slots) {
+            return tree.renumber(&|slot| renumbering.apply(slot));
         }
-        self.records.remove(slot as usize);
+        for slot in slots {
+            let last = records.len() - 1;
+            if slot != last {
+                let (member, score) = split(records.get(last));
+                let order = order(records, member, score);
+                tree.set_slot(&|entry| order(entry).is_le(), last as u32, slot as u32);
+            }
+            records.remove(slot);
+        }
     }
 
     /// See `Records::scan`.
@@ -123,14 +136,14 @@ impl Large {
         self.records.bytes() + size_of::<Tree>() + self.tree.heap_bytes()
     }
 
-    pub(super) fn range(&self, ranks: std::ops::Range<usize>) -> impl DoubleEndedIterator<Item = Pair<'_>> {
+    pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = Pair<'_>> {
         self.tree.range(ranks).map(|entry| self.pair(entry.slot))
     }
 
     /// See `ZSet::sift`. The tree holds the scores, so the records of skipped pairs are not read.
     pub(super) fn sift<T>(
         &self,
-        scores: std::ops::Range<f64>,
+        scores: Range<f64>,
         make: impl Fn(f64) -> Option<T>,
     ) -> impl Iterator<Item = (Pair<'_>, T)> {
         let entries = self.tree.range(self.rank_by_score(|score| score < scores.start)..self.len());
@@ -144,8 +157,8 @@ impl Large {
     }
 
     fn place(&mut self, slot: usize, member: &[u8], score: f64) {
-        let Self { records, tree } = self;
-        tree.insert(Entry::new(score, slot as u32), &|other| order(records, other, member, score).is_lt());
+        let order = order(&self.records, member, score);
+        self.tree.insert(Entry::new(score, slot as u32), &|other| order(other).is_lt());
     }
 
     #[cfg(test)]
@@ -166,7 +179,12 @@ fn pair(record: &[u8]) -> Pair<'_> {
     Pair { member: Element::Bytes(member), score }
 }
 
-/// Reads the record only if the scores are equal.
-fn order(records: &Records<Scored>, entry: Entry, member: &[u8], score: f64) -> Ordering {
-    entry.score().total_cmp(&score).then_with(|| split(records.get(entry.slot as usize)).0.cmp(member))
+/// Compares entries with a pair. Reads an entry's record only if the scores are equal.
+#[inline]
+fn order(records: &Records<Scored>, member: &[u8], score: f64) -> impl Fn(Entry) -> Ordering {
+    let ordinal = Entry::new(score, 0).ordinal();
+    #[inline(always)]
+    move |entry| {
+        entry.ordinal().cmp(&ordinal).then_with(|| split(records.get(entry.slot as usize)).0.cmp(member))
+    }
 }

@@ -3,6 +3,8 @@
 //! The tree stores only scores and record slots. Ordering equal scores requires the records, so the caller
 //! supplies the comparison.
 
+use std::ops::Range;
+
 use crate::value::relocation::{Progress, Relocation};
 
 /// The maximum number of entries in a leaf.
@@ -29,6 +31,7 @@ impl Entry {
         Self { score: [(ordinal >> 32) as u32, ordinal as u32], slot }
     }
 
+    #[inline]
     pub fn ordinal(self) -> u64 {
         u64::from(self.score[0]) << 32 | u64::from(self.score[1])
     }
@@ -40,7 +43,9 @@ impl Entry {
 }
 
 /// A partition predicate: true for all entries before a position, and false for the rest.
-pub type Before<'a> = dyn Fn(Entry) -> bool + 'a;
+pub trait Before: Fn(Entry) -> bool {}
+
+impl<F: Fn(Entry) -> bool> Before for F {}
 
 #[derive(Debug)]
 pub struct Tree {
@@ -83,7 +88,7 @@ impl Tree {
     }
 
     /// Inserts an entry at the partition point of `before`.
-    pub fn insert(&mut self, entry: Entry, before: &Before<'_>) {
+    pub fn insert(&mut self, entry: Entry, before: &impl Before) {
         let Some(upper) = self.root.insert(entry, before, &mut self.bytes) else { return };
         let lower = std::mem::replace(&mut self.root, Node::Leaf(Vec::new()));
         let mut children = Vec::new();
@@ -94,20 +99,21 @@ impl Tree {
         self.root = Node::Inner(children);
     }
 
-    /// Removes the entry at a rank, which must be in range.
-    pub fn remove(&mut self, rank: usize) -> Entry {
-        let removed = self.root.remove(rank, &mut self.bytes);
-        if let Node::Inner(children) = &mut self.root
-            && children.len() < 2
-        {
-            self.bytes -= children.capacity() * size_of::<Child>();
-            self.root = children.pop().map_or(Node::Leaf(Vec::new()), |only| only.node);
+    /// Removes and visits the entries of these ranks, which must be in range.
+    pub fn remove(&mut self, mut ranks: Range<usize>, mut visit: impl FnMut(Entry)) {
+        while !ranks.is_empty() {
+            ranks.end -= self.root.remove(ranks.start, ranks.len(), &mut self.bytes, &mut visit);
+            while let Node::Inner(children) = &mut self.root
+                && children.len() < 2
+            {
+                self.bytes -= children.capacity() * size_of::<Child>();
+                self.root = children.pop().map_or(Node::Leaf(Vec::new()), |only| only.node);
+            }
         }
-        removed
     }
 
     /// The number of entries that satisfy `before`.
-    pub fn rank(&self, before: &Before<'_>) -> usize {
+    pub fn rank(&self, before: &impl Before) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
         loop {
             match node {
@@ -143,7 +149,7 @@ impl Tree {
     }
 
     /// The entries of a range of ranks, from either end. Each leaf is looked up once.
-    pub(super) fn range(&self, ranks: std::ops::Range<usize>) -> impl DoubleEndedIterator<Item = Entry> {
+    pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = Entry> {
         let (mut leaf, mut start): (&[Entry], _) = (&[], 0);
         ranks.map(move |rank| {
             if rank.checked_sub(start).is_none_or(|within| within >= leaf.len()) {
@@ -153,24 +159,31 @@ impl Tree {
         })
     }
 
-    /// Sets the slot of the entry at a rank.
-    pub(super) fn set_slot(&mut self, rank: usize, slot: u32) {
-        let (mut node, mut rank) = (&mut self.root, rank);
+    /// Changes the slot of the last entry that satisfies `up_to`.
+    pub(super) fn set_slot(&mut self, up_to: &impl Before, old: u32, new: u32) {
+        let mut node = &mut self.root;
         loop {
             match node {
                 Node::Leaf(entries) => {
-                    entries[rank].slot = slot;
+                    // A scan of one leaf is cheaper than comparisons that read records.
+                    entries.iter_mut().find(|entry| entry.slot == old).expect("the slot is in use").slot =
+                        new;
                     return;
                 }
                 Node::Inner(children) => {
-                    let (at, within) = child_of_rank(children, rank);
-                    if within == 0 {
-                        children[at].first.slot = slot;
+                    let at = child_before(children, up_to);
+                    if children[at].first.slot == old {
+                        children[at].first.slot = new;
                     }
-                    (node, rank) = (&mut children[at].node, within);
+                    node = &mut children[at].node;
                 }
             }
         }
+    }
+
+    /// Passes every slot to `change`.
+    pub(super) fn renumber(&mut self, change: &impl Fn(&mut u32)) {
+        self.root.renumber(change);
     }
 
     pub(in crate::value) fn relocate(&mut self, relocation: &mut Relocation<'_>) -> Progress {
@@ -222,7 +235,7 @@ impl Node {
     }
 
     /// Inserts an entry. Returns the upper part if the node was split.
-    fn insert(&mut self, entry: Entry, before: &Before<'_>, bytes: &mut usize) -> Option<Self> {
+    fn insert(&mut self, entry: Entry, before: &impl Before, bytes: &mut usize) -> Option<Self> {
         match self {
             Self::Leaf(entries) => {
                 let at = entries.partition_point(|other| before(*other));
@@ -241,10 +254,18 @@ impl Node {
         }
     }
 
-    fn remove(&mut self, rank: usize, bytes: &mut usize) -> Entry {
+    /// Removes up to `count` entries from `rank` to the end of its leaf. Returns their number.
+    fn remove(
+        &mut self,
+        rank: usize,
+        count: usize,
+        bytes: &mut usize,
+        visit: &mut impl FnMut(Entry),
+    ) -> usize {
         match self {
             Self::Leaf(entries) => changed(entries, bytes, |entries| {
-                let removed = entries.remove(rank);
+                let removed = count.min(entries.len() - rank);
+                entries.drain(rank..rank + removed).for_each(visit);
                 if entries.capacity() > 2 * entries.len() + 16 {
                     entries.shrink_to(entries.len() + entries.len() / 4);
                 }
@@ -253,8 +274,8 @@ impl Node {
             Self::Inner(children) => {
                 let (at, within) = child_of_rank(children, rank);
                 let child = &mut children[at];
-                let removed = child.node.remove(within, bytes);
-                child.len -= 1;
+                let removed = child.node.remove(within, count, bytes, visit);
+                child.len -= removed as u32;
                 if child.len == 0 {
                     *bytes -= children.remove(at).node.bytes();
                     return removed;
@@ -265,6 +286,16 @@ impl Node {
                 }
                 removed
             }
+        }
+    }
+
+    fn renumber(&mut self, change: &impl Fn(&mut u32)) {
+        match self {
+            Self::Leaf(entries) => entries.iter_mut().for_each(|entry| change(&mut entry.slot)),
+            Self::Inner(children) => children.iter_mut().for_each(|child| {
+                change(&mut child.first.slot);
+                child.node.renumber(change);
+            }),
         }
     }
 
@@ -306,7 +337,7 @@ impl Node {
 }
 
 /// The child that contains the partition point of `before`.
-fn child_before(children: &[Child], before: &Before<'_>) -> usize {
+fn child_before(children: &[Child], before: &impl Before) -> usize {
     children.partition_point(|child| before(child.first)).saturating_sub(1)
 }
 
