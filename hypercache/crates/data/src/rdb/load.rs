@@ -2,16 +2,18 @@
 
 use std::borrow::Cow;
 
+use hashbrown::HashSet;
+
 use crate::rdb::stream::read_stream;
 use crate::rdb::{Loss, Malformed, Reader, kind, listpack, module, template, version, ziplist, zipmap};
 use crate::value::element::Element;
 use crate::value::element::compact::read_signed;
 use crate::value::hash::{Hash, Pair};
 use crate::value::limits::Limits;
-use crate::value::list::{End, List};
+use crate::value::list::{Builder, List};
 use crate::value::set::Set;
 use crate::value::string::{Str, long};
-use crate::value::zset::ZSet;
+use crate::value::zset::{self, ZSet};
 use crate::value::{Value, number};
 
 pub(super) const UNKNOWN: Malformed = Malformed("unknown value type");
@@ -79,9 +81,9 @@ pub fn read_value_of(
 }
 
 fn read_list(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<List, Malformed> {
-    let mut list = List::new();
+    let mut list = Builder::new(limits);
     let mut push = |[element]: [Element<'_>; 1]| {
-        list.push_element(End::Right, element, limits);
+        list.push(element);
         Ok(())
     };
     let mut pieces = 0;
@@ -106,10 +108,7 @@ fn read_list(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<List,
             }
         }
     }
-    if pieces > 1 {
-        list.make_quick();
-    }
-    Ok(list)
+    Ok(list.finish(pieces > 1))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,47 +136,62 @@ fn visit_packed<'a, const N: usize>(
     if filled == 0 { Ok(()) } else { Err(NO_PARTNER) }
 }
 
-fn read_set(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Set, Malformed> {
-    let mut set = Set::new();
-    if kind == kind::SET_LISTPACK {
-        set.keep_strings();
+/// The groups of `N` elements of a valid listpack that is within these limits, if their first elements are distinct.
+/// Such a collection is encoded in one step. Adding each element would search and move those before it.
+fn compact_groups<const N: usize>(
+    packing: Packing,
+    bytes: &[u8],
+    (groups_max, length_max): (usize, usize),
+) -> Option<Vec<[Element<'_>; N]>> {
+    let count = listpack::open(bytes).ok().filter(|_| packing == Packing::Listpack)?.1? / N;
+    if count == 0 || count > groups_max.min(bytes.len()) {
+        return None;
     }
-    let mut add = |member: Element<'_>| if set.insert(member, limits) { Ok(()) } else { Err(TWICE) };
+    let (mut groups, mut keys) = (Vec::with_capacity(count), HashSet::with_capacity(count));
+    let add = |group: [_; N]| {
+        let fits = groups.len() < count && group.iter().all(|it| Element::text_len(*it) <= length_max);
+        groups.push(group);
+        if fits && keys.insert(group[0]) { Ok(()) } else { Err(TWICE) }
+    };
+    visit_packed(packing, bytes, add).ok().map(|()| groups)
+}
+
+fn read_set(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Set, Malformed> {
+    let add =
+        |set: &mut Set, member: Element<'_>| if set.insert(member, limits) { Ok(()) } else { Err(TWICE) };
+    let mut set = Set::new();
     match kind {
         kind::SET => {
             for _ in 0..reader.length()? {
-                add(Element::Bytes(&reader.string()?))?;
+                add(&mut set, Element::Bytes(&reader.string()?))?;
             }
         }
         kind::SET_LISTPACK => {
-            visit_packed(Packing::Listpack, &reader.string()?, |[element]| add(element))?;
+            let (bytes, most) = (reader.string()?, (limits.set_listpack_entries, limits.set_listpack_value));
+            if let Some(members) = compact_groups::<1>(Packing::Listpack, &bytes, most) {
+                return Ok(Set::packed(members.as_flattened()));
+            }
+            set.keep_strings();
+            visit_packed(Packing::Listpack, &bytes, |[member]| add(&mut set, member))?;
         }
-        _ => visit_integers(&reader.string()?, |number| add(Element::Int(number)))?,
+        _ => return read_intset(&reader.string()?, limits),
     }
     Ok(set)
 }
 
-/// Visits the integers of an intset, in ascending order.
-fn visit_integers(
-    bytes: &[u8],
-    mut visit: impl FnMut(i64) -> Result<(), Malformed>,
-) -> Result<(), Malformed> {
+fn read_intset(bytes: &[u8], limits: &Limits) -> Result<Set, Malformed> {
     let mut reader = Reader::new(bytes);
     let mut four = || reader.array().map(|bytes| u32::from_le_bytes(bytes) as usize);
     let (width, count) = (four()?, four()?);
     if ![2, 4, 8].contains(&width) || Some(reader.remaining()) != width.checked_mul(count) {
         return Err(NO_INTEGERS);
     }
-    let mut before = None;
-    for bytes in reader.bytes(reader.remaining())?.chunks_exact(width) {
-        let number = read_signed(bytes);
-        if before.is_some_and(|before| before >= number) {
-            return Err(NO_INTEGERS);
-        }
-        visit(number)?;
-        before = Some(number);
+    let numbers = reader.bytes(reader.remaining())?;
+    let nth = |at: usize| read_signed(&numbers[at * width..][..width]);
+    if !(0..count).map(nth).is_sorted_by(|left, right| left < right) {
+        return Err(NO_INTEGERS);
     }
-    Ok(())
+    if count == 0 { Err(EMPTY) } else { Ok(Set::of_integers(count, nth, limits)) }
 }
 
 fn read_zset(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<ZSet, Malformed> {
@@ -198,16 +212,23 @@ fn read_zset(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<ZSet,
         }
         _ => {
             let packing = if kind == kind::ZSET_ZIPLIST { Packing::Ziplist } else { Packing::Listpack };
-            visit_packed(packing, &reader.string()?, |[member, score]| {
-                let score = match score {
-                    Element::Int(number) => number as f64,
-                    text => number::float(&text.bytes()).ok_or(NO_SCORE)?,
-                };
-                add(&member.bytes(), score)
-            })?;
+            let (bytes, most) =
+                (reader.string()?, (limits.zset_listpack_entries, limits.zset_listpack_value));
+            if let Some(groups) = compact_groups(packing, &bytes, most) {
+                let pair = |[member, score]: [_; 2]| Ok(zset::Pair { member, score: packed_score(score)? });
+                return Ok(ZSet::of(groups.into_iter().map(pair).collect::<Result<_, Malformed>>()?, limits));
+            }
+            visit_packed(packing, &bytes, |[member, score]| add(&member.bytes(), packed_score(score)?))?;
         }
     }
     Ok(zset)
+}
+
+fn packed_score(score: Element<'_>) -> Result<f64, Malformed> {
+    match score {
+        Element::Int(number) => Ok(number as f64),
+        text => number::float(&text.bytes()).filter(|score| !score.is_nan()).ok_or(NO_SCORE),
+    }
 }
 
 /// Reads a score as written before Redis 4: a length and text, or a special length for NaN or infinity.
@@ -248,7 +269,12 @@ fn read_hash(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Hash,
         }
         _ => {
             let packing = if kind == kind::HASH_ZIPLIST { Packing::Ziplist } else { Packing::Listpack };
-            visit_packed(packing, &reader.string()?, |[field, value]| {
+            let (bytes, most) =
+                (reader.string()?, (limits.hash_listpack_entries, limits.hash_listpack_value));
+            if let Some(pairs) = compact_groups(packing, &bytes, most) {
+                return Ok(Hash::packed(&pairs));
+            }
+            visit_packed(packing, &bytes, |[field, value]| {
                 add(&mut hash, (&field.bytes(), &value.bytes()), 0, limits)
             })?;
         }

@@ -5,6 +5,7 @@
 //! length. Its five low bits and the following byte are the distance minus 1.
 
 use crate::rdb::Malformed;
+use crate::value::counted::append;
 
 const LITERALS_MAX: usize = 32;
 const FEW_LITERALS: usize = 16;
@@ -45,8 +46,8 @@ pub fn expand<'a>(
     {
         bytes = rest;
         if usize::from(mark) < LITERALS_MAX {
-            let (literals, rest) = bytes.split_at_checked(usize::from(mark) + 1).ok_or(DAMAGED)?;
-            text.extend_from_slice(literals);
+            let rest = bytes.get(usize::from(mark) + 1..).ok_or(DAMAGED)?;
+            append(text, bytes, usize::from(mark) + 1);
             bytes = rest;
         } else {
             let mut take = || {
@@ -60,10 +61,14 @@ pub fn expand<'a>(
             }
             let distance = (usize::from(mark & 0x1f) << 8 | take()?) + 1;
             let start = text.len().checked_sub(distance).ok_or(DAMAGED)?;
-            if repeat <= distance {
-                text.extend_from_within(start..start + repeat);
+            if let (..=FEW_LITERALS, Some(&few)) = (repeat, text[start..].first_chunk::<FEW_LITERALS>()) {
+                append(text, &few, repeat);
             } else {
-                (start..start + repeat).for_each(|at| text.push(text[at]));
+                // A reference that overlaps its own output repeats a pattern, so each copy can be twice as long.
+                let end = text.len() + repeat;
+                while text.len() < end {
+                    text.extend_from_within(start..text.len().min(start + end - text.len()));
+                }
             }
         }
         if text.len() > len {

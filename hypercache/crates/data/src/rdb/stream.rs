@@ -204,14 +204,8 @@ pub(super) fn read_block(log: &mut Log, reader: &mut Reader<'_>) -> Result<(), M
         *count = usize::try_from(number).map_err(|_| DAMAGED)?;
         written = &written[width..];
     }
-    if !log.restore_block(first, counts, written) {
-        return Err(DAMAGED);
-    }
-    if counts[0] == 0 {
-        return Ok(());
-    }
-    let elements = log.written_blocks_from(0).next_back().map_or(0, |(_, _, _, elements)| elements);
-    if declared.is_none_or(|declared| declared == counts.len() + elements) { Ok(()) } else { Err(DAMAGED) }
+    let elements = counts.len() + log.restore_block(first, counts, written).ok_or(DAMAGED)?;
+    if counts[0] == 0 || declared.is_none_or(|declared| declared == elements) { Ok(()) } else { Err(DAMAGED) }
 }
 
 fn read_group(kind: u8, stream: &mut Stream, reader: &mut Reader<'_>) -> Result<(), Malformed> {

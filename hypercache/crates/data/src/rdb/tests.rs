@@ -329,6 +329,7 @@ fn invalid_values_are_refused() {
         after(kind::SET_LISTPACK, &listpack(b"", 0)),
         after(kind::SET_LISTPACK, &listpack(b"\x01\x01\x01\x01", 2)),
         after(kind::HASH_LISTPACK, &listpack(b"\x01\x01", 1)),
+        after(kind::HASH_LISTPACK, &listpack(b"\x01\x01\x02\x01\x811\x02\x03\x01", 4)),
         after(kind::ZSET_LISTPACK, &listpack(b"\x01\x01\x81x\x02", 2)),
         after(
             kind::HASH_TIMED_LISTPACK,

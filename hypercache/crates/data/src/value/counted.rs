@@ -142,6 +142,20 @@ pub fn fill(mut target: &mut [u8], parts: &[&[u8]]) {
     }
 }
 
+/// Appends the first `count` bytes of `source`. Where possible it copies a fixed size, which avoids a call to `memcpy`.
+#[inline(always)]
+pub fn append(bytes: &mut Vec<u8>, source: &[u8], count: usize) {
+    const FEW: usize = 16;
+    let len = bytes.len();
+    match source.first_chunk::<FEW>() {
+        Some(few) if count <= FEW && bytes.capacity() - len >= FEW => {
+            bytes.extend_from_slice(few);
+            bytes.truncate(len + count);
+        }
+        _ => bytes.extend_from_slice(&source[..count]),
+    }
+}
+
 /// Replaces a range with the concatenation of `parts`. The capacity grows by size classes.
 #[inline]
 pub fn replace(bytes: &mut Vec<u8>, range: Range<usize>, parts: &[&[u8]]) {

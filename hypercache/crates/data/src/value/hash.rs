@@ -15,8 +15,9 @@ use smallvec::SmallVec;
 use crate::value::DataType;
 use crate::value::counted;
 use crate::value::element::Element;
-use crate::value::element::compact::Encoded;
+use crate::value::element::compact::{self, Encoded};
 use crate::value::hash::fields::{Fields, Place};
+use crate::value::hash::packed::Packed;
 use crate::value::hash::pair::{Parts, with_parts};
 use crate::value::hash::times::Times;
 use crate::value::limits::Limits;
@@ -47,6 +48,12 @@ impl Hash {
 
     pub fn new() -> Self {
         Self(Form::Plain(Fields::default()))
+    }
+
+    /// A hash in the listpack encoding, from distinct names with their values.
+    pub(crate) fn packed(pairs: &[[Element<'_>; 2]]) -> Self {
+        let [names, values] = [0, 1].map(|column| compact::concat(pairs.iter().map(|pair| pair[column])));
+        Self(Form::Plain(Fields::Packed(Packed::of(&names, &values, pairs.len()))))
     }
 
     #[inline]

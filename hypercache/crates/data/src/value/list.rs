@@ -3,6 +3,7 @@
 //! Both ends are accessed in constant time. Access by index scans the chunks, then the entries of one chunk,
 //! in each case from the nearer end.
 
+mod builder;
 mod chunk;
 mod entries;
 mod integers;
@@ -11,6 +12,8 @@ mod small;
 
 use std::collections::VecDeque;
 use std::ops::Range;
+
+pub use builder::Builder;
 
 use crate::value::DataType;
 use crate::value::element::Element;
@@ -108,14 +111,8 @@ impl List {
     }
 
     /// Adds an element at an end.
-    #[inline]
     pub fn push(&mut self, end: End, element: &[u8], limits: &Limits) {
-        self.push_element(end, Element::Bytes(element), limits);
-    }
-
-    /// Like `push`, for an element of a file or of another collection.
-    pub fn push_element(&mut self, end: End, element: Element<'_>, limits: &Limits) {
-        let (entry, size) = (NewEntry::new(element), limits.list_listpack_size);
+        let (entry, size) = (NewEntry::new(Element::Bytes(element)), limits.list_listpack_size);
         if self.try_put_integer(|len| end.outer(0, len), &entry, size) {
             return;
         }
@@ -252,11 +249,6 @@ impl List {
             };
             (entries.listpack_bytes(), entries.iter())
         })
-    }
-
-    /// Converts to the quicklist encoding.
-    pub fn make_quick(&mut self) {
-        self.make_large();
     }
 
     /// The elements starting at an index.

@@ -2,7 +2,7 @@
 
 pub mod bits;
 pub mod bloom;
-mod counted;
+pub(crate) mod counted;
 pub mod cuckoo;
 pub mod data_type;
 pub(crate) mod directory;

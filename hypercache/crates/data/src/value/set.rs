@@ -35,6 +35,18 @@ impl Set {
         Self(Form::Integers(Integers::default()))
     }
 
+    /// A set of `len` ascending integers, at least one.
+    pub(crate) fn of_integers(len: usize, nth: impl Fn(usize) -> i64, limits: &Limits) -> Self {
+        let mut set = Self(Form::Integers(Integers::of(len, nth)));
+        set.expect(len, limits);
+        set
+    }
+
+    /// A set in the listpack encoding. The members must be distinct.
+    pub(crate) fn packed(members: &[Element<'_>]) -> Self {
+        Self(Form::Packed(Counted::of(&[&compact::concat(members.iter().copied())], members.len())))
+    }
+
     #[inline]
     pub fn len(&self) -> usize {
         match &self.0 {
@@ -80,9 +92,7 @@ impl Set {
     /// Leaves the intset encoding, even if all members are integers.
     pub fn keep_strings(&mut self) {
         if let Form::Integers(integers) = &self.0 {
-            let mut bytes = Vec::new();
-            integers.iter().for_each(|number| Encoded::integer(number).write(&mut bytes));
-            self.0 = Form::Packed(Counted::of(&[&bytes], integers.len()));
+            *self = Self::packed(&integers.iter().map(Element::Int).collect::<Vec<_>>());
         }
     }
 

@@ -11,6 +11,7 @@
 //! | `7a` to `7c` | Any bytes, after their length in 1, 2 or 4 bytes |
 //! | `80` to `ff` | An integer below 2^60. The header has the payload's length, and the integer's lowest 4 bits. |
 
+use crate::value::counted;
 use crate::value::element::{Element, hex};
 use crate::value::equality::same_bytes;
 use crate::value::varint::{read_le, width_le};
@@ -141,6 +142,13 @@ pub fn iter(mut bytes: &[u8]) -> impl Iterator<Item = Raw<'_>> {
     std::iter::from_fn(move || (!bytes.is_empty()).then(|| take(&mut bytes)))
 }
 
+/// The encodings of `elements`.
+pub fn concat<'a>(elements: impl ExactSizeIterator<Item = Element<'a>>) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(16 * elements.len());
+    elements.for_each(|element| Encoded::new(element).write(&mut bytes));
+    bytes
+}
+
 /// The index of the first element that equals `wanted`.
 pub fn position(bytes: &[u8], wanted: Raw<'_>) -> Option<usize> {
     iter(bytes).position(matcher(wanted))
@@ -260,11 +268,11 @@ impl<'a> Encoded<'a> {
     }
 
     /// Appends the encoding to `out`.
-    #[inline]
+    #[inline(always)]
     pub fn write(&self, out: &mut Vec<u8>) {
-        match self.parts() {
-            [[header], _] => out.push(*header),
-            [head, _] => out.extend_from_slice(head),
+        match self.used {
+            1 => out.push(self.head[0]),
+            used => counted::append(out, &self.head, used.into()),
         }
         if !self.text.is_empty() {
             out.extend_from_slice(self.text);

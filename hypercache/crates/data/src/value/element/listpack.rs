@@ -117,6 +117,7 @@ fn write_length(put: &mut impl FnMut(&[u8]), length: usize) -> usize {
 
 /// Decodes the first entry of untrusted input, and returns it with its size. Returns `None` unless the entry,
 /// including its trailing length, is complete and valid.
+#[inline(always)]
 pub fn checked_first(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     let number = |width: usize| Some((Element::Int(compact::read_signed(bytes.get(1..=width)?)), 1 + width));
     let text =
@@ -136,6 +137,9 @@ pub fn checked_first(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
         INT_64 => number(8)?,
         _ => return None,
     };
+    if length < 0x80 {
+        return (usize::from(*bytes.get(length)?) == length).then_some((element, length + 1));
+    }
     let end = length + varint::width(length);
     let back = bytes.get(length..end)?;
     let declared = back.iter().fold(0, |declared, byte| declared << 7 | usize::from(byte & 0x7f));

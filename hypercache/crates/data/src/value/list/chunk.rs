@@ -54,6 +54,19 @@ impl Chunk {
         self.splice(self.entries().outer(end, 0), Some(entry));
     }
 
+    /// An empty chunk for `load`.
+    pub(super) fn with_capacity(bytes: usize) -> Self {
+        Self { bytes: Vec::with_capacity(bytes), ..Self::default() }
+    }
+
+    /// Like `push` at the right end, but faster. It leaves any amount of spare capacity, until `shrink`.
+    #[inline(always)]
+    pub(super) fn load(&mut self, entry: &NewEntry<'_>) {
+        entry.append_to(&mut self.bytes);
+        self.len += 1;
+        self.weight += entry.weight;
+    }
+
     /// Removes `count` elements from an end.
     pub(super) fn cut(&mut self, end: End, count: usize) {
         self.splice(self.entries().outer(end, count), None);
@@ -76,9 +89,13 @@ impl Chunk {
         );
         (self.len, self.weight) = (edit.len, edit.weight);
         if self.bytes.capacity() > 2 * (self.bytes.len() - self.start) + SPARE_BYTES_MAX {
-            self.close_up();
-            self.bytes.shrink_to_fit();
+            self.shrink();
         }
+    }
+
+    pub(super) fn shrink(&mut self) {
+        self.close_up();
+        self.bytes.shrink_to_fit();
     }
 
     /// Replaces the first `old` bytes, without moving the remaining bytes if there is room.

@@ -32,6 +32,21 @@ impl<'a> NewEntry<'a> {
     pub fn element(&self) -> Element<'_> {
         self.encoded.raw().element()
     }
+
+    /// Appends the entry to links and payloads, or to an empty buffer.
+    #[inline(always)]
+    pub fn append_to(&self, bytes: &mut Vec<u8>) {
+        // The header, the payload with its length at both ends, and a link.
+        bytes.reserve(self.encoded.size() + size_of::<u32>() + 1);
+        let (link, header) = (bytes.pop().unwrap_or(0), self.encoded.raw().header);
+        let start = bytes.len();
+        self.encoded.write(bytes);
+        bytes[start] ^= link;
+        if let Err(width) = compact::payload_bytes(header) {
+            bytes.extend_from_within(start + 1..=start + width);
+        }
+        bytes.push(header);
+    }
 }
 
 /// A replacement of bytes, which the owner of the entries carries out.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::value::counted::Counted;
 use crate::value::element::Element;
-use crate::value::list::entries::{Elements, FRAME_BYTES, NewEntry};
+use crate::value::list::entries::{Elements, Entries, FRAME_BYTES, NewEntry};
 use crate::value::list::small::Small;
 use crate::value::list::{End, exceeds};
 use crate::value::varint::{read_le, width_le};
@@ -21,6 +21,20 @@ pub(super) struct Integers {
 impl Integers {
     pub(super) fn new() -> Self {
         Self { bytes: Counted::default(), weight: [0; 2], width: 1 }
+    }
+
+    /// Returns `None` if the entries need another form; see `try_put`.
+    pub(super) fn of(entries: Entries<'_>) -> Option<Self> {
+        let numbers = entries.iter().map(|element| u64::try_from(element.number()?).ok());
+        let width = width_le(numbers.clone().try_fold(1, |bits, number| Some(bits | number?))?);
+        let weight = u16::try_from(entries.weight).ok().filter(|_| entries.len * width <= entries.weight)?;
+        let mut bytes = Vec::with_capacity(entries.len * width);
+        numbers.flatten().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()[..width]));
+        Some(Self {
+            bytes: Counted::of(&[&bytes], entries.len),
+            weight: weight.to_ne_bytes(),
+            width: width as u8,
+        })
     }
 
     #[inline]

@@ -84,11 +84,31 @@ fn integers_are_divided_at_the_same_sizes_as_other_elements() {
     for limits in [-1, -5, 100].map(limits) {
         let mut lists = [List::new(), List(Form::Small(Small::default()))];
         for integer in i64::MAX - 6600..=i64::MAX {
-            lists.iter_mut().for_each(|list| list.push_element(End::Right, Element::Int(integer), &limits));
+            lists.iter_mut().for_each(|list| list.push(End::Right, integer.to_string().as_bytes(), &limits));
             assert_eq!(lists[0].encoding(), lists[1].encoding());
         }
         assert_eq!((lists[0].encoding(), &lists[0]), ("quicklist", &lists[1]));
         assert_eq!(layout(&lists[0]), layout(&lists[1]));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(60))]
+
+    #[test]
+    fn building_equals_pushing(
+        elements in prop_oneof![prop::collection::vec(any_element(), 2..40), prop::collection::vec(integer_element(), 2..40)],
+        limits in prop::sample::select(&[-1, -5, 7]).prop_map(limits),
+    ) {
+        let (mut builder, mut pushed) = (Builder::new(&limits), List::new());
+        for element in &elements {
+            builder.push(Element::Bytes(element));
+            pushed.push(End::Right, element, &limits);
+        }
+        let built = builder.finish(false);
+        prop_assert_eq!((&built, layout(&built)), (&pushed, layout(&pushed)));
+        prop_assert!(built.iter().rev().eq(pushed.iter().rev()));
+        prop_assert!(built.heap_bytes() <= pushed.heap_bytes());
     }
 }
 

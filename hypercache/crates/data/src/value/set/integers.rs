@@ -94,8 +94,16 @@ impl Integers {
     /// Inserts a number that the base and the width cannot represent.
     fn rebase(&mut self, at: usize, number: i64) {
         let (old, len) = (self.view(), self.len());
-        let nth = |index: usize| if index == at { number } else { old.get(index - usize::from(index > at)) };
-        let (low, high) = (nth(0), nth(len));
+        *self =
+            Self::of(
+                len + 1,
+                |index| if index == at { number } else { old.get(index - usize::from(index > at)) },
+            );
+    }
+
+    /// An intset of `len` ascending numbers, at least one.
+    pub(super) fn of(len: usize, nth: impl Fn(usize) -> i64) -> Self {
+        let (low, high) = (nth(0), nth(len - 1));
         let width = width_le(high.abs_diff(low) | 1);
         // The same room on both sides makes the next rebase rare.
         let room = (u64::MAX >> (64 - 8 * width)) - high.abs_diff(low);
@@ -106,14 +114,10 @@ impl Integers {
         };
         let base_width = width_le(base.cast_unsigned());
         let mut bytes = smallvec::SmallVec::<u8, 64>::from(&base.to_le_bytes()[..base_width]);
-        (0..=len).for_each(|index| {
+        (0..len).for_each(|index| {
             bytes.extend_from_slice_copy(&nth(index).abs_diff(base).to_le_bytes()[..width])
         });
-        *self = Self {
-            offsets: Counted::of(&[&bytes], len + 1),
-            base_width: base_width as u8,
-            width: width as u8,
-        };
+        Self { offsets: Counted::of(&[&bytes], len), base_width: base_width as u8, width: width as u8 }
     }
 }
 

@@ -183,6 +183,7 @@ impl Block {
             .map(|delta| Element::Int(delta.cast_signed()))
     }
 
+    #[inline(always)]
     fn push(&mut self, element: Element<'_>) {
         let encoded = Encoded::new(element);
         // Also reserve space for the entry's length. Otherwise appending the length would copy a long value again.

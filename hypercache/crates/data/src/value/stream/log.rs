@@ -107,18 +107,18 @@ impl Log {
         self.blocks.iter().map(Block::listpack_bytes).sum()
     }
 
-    /// Appends an untrusted block in the format of `written_blocks_from`. Returns false if it is invalid or its
-    /// IDs do not follow the existing ones.
-    pub fn restore_block(&mut self, first: Id, [live, deleted]: [usize; 2], bytes: &[u8]) -> bool {
+    /// Appends an untrusted block in the format of `written_blocks_from`. Returns the number of its elements, or
+    /// `None` if it is invalid or its IDs do not follow the existing ones.
+    pub fn restore_block(&mut self, first: Id, [live, deleted]: [usize; 2], bytes: &[u8]) -> Option<usize> {
         if self.blocks.back().is_some_and(|block| first <= block.last) {
-            return false;
+            return None;
         }
-        let Some(block) = Block::restore(first, live, deleted, bytes) else { return false };
+        let (block, elements) = Block::restore(first, live, deleted, bytes)?;
         // Redis's `XTRIM MINID` can leave a block whose entries are all deleted.
         if live > 0 {
             self.push_block(block);
         }
-        true
+        Some(elements)
     }
 
     /// Whether the blocks of `other` can follow this log's blocks.

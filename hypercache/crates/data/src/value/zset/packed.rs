@@ -29,9 +29,8 @@ impl Packed {
 
     /// Packs sorted pairs with distinct members.
     pub(super) fn of(pairs: &[Pair<'_>]) -> Self {
-        let (mut bytes, format) =
-            (Vec::with_capacity(16 * pairs.len()), Format::of(pairs.iter().map(|pair| pair.score)));
-        pairs.iter().for_each(|pair| Encoded::new(pair.member).write(&mut bytes));
+        let mut bytes = compact::concat(pairs.iter().map(|pair| pair.member));
+        let format = Format::of(pairs.iter().map(|pair| pair.score));
         for pair in pairs {
             let end = bytes.len() + format.width();
             bytes.extend(format.encode(pair.score).expect("the format holds all scores").to_le_bytes());

@@ -5,14 +5,14 @@ use crate::value::stream::block::{Block, DELETED, SAME_NAMES, count_element, ele
 use crate::value::stream::id::Id;
 
 impl Block {
-    /// Restores a block from untrusted input. Returns `None` if the encoding is invalid, the IDs do not ascend, or
-    /// there are no entries.
+    /// Restores a block from untrusted input, and counts its elements. Returns `None` if the encoding is invalid, the
+    /// IDs do not ascend, or there are no entries.
     pub(in crate::value::stream) fn restore(
         first: Id,
         live: usize,
         deleted: usize,
         mut bytes: &[u8],
-    ) -> Option<Self> {
+    ) -> Option<(Self, usize)> {
         let rest = &mut bytes;
         let names = checked_count(rest)?;
         let mut block = Self::with_names(first, (0..names).map_while(|_| checked(rest)));
@@ -20,14 +20,16 @@ impl Block {
             return None;
         }
         block.bytes.reserve_exact(rest.len() + size_of::<u64>());
+        let mut elements = names + 2;
         while !rest.is_empty() {
-            block.restore_entry(rest)?;
+            elements += block.restore_entry(rest)?;
         }
         block.bytes.shrink_to_fit();
-        ([block.live, block.deleted] == [live, deleted]).then_some(block)
+        ([block.live, block.deleted] == [live, deleted]).then_some((block, elements))
     }
 
-    fn restore_entry(&mut self, rest: &mut &[u8]) -> Option<()> {
+    /// Returns the number of the entry's elements.
+    fn restore_entry(&mut self, rest: &mut &[u8]) -> Option<usize> {
         let flags = *rest.first().filter(|flags| **flags <= DELETED | SAME_NAMES)?;
         checked(rest)?;
         let ms = self.first.ms.wrapping_add_signed(checked_number(rest)?);
@@ -41,16 +43,20 @@ impl Block {
         self.push_entry(flags, id, count, |block| {
             (0..elements).try_for_each(|_| checked(rest).map(|it| block.push(it)))
         })?;
-        (Element::Int(checked_number(rest)?) == element_count(count, same)).then_some(())
+        let declared = checked_count(rest)?;
+        (count_element(declared) == element_count(count, same)).then_some(declared + 1)
     }
 
     /// The encoded elements that `restore` takes, and their number.
     pub(in crate::value::stream) fn written(&self) -> (Vec<u8>, usize) {
         let (mut bytes, mut count) = (Vec::with_capacity(self.weight), 0);
-        self.visit_listpack(|element| {
-            element.write(&mut bytes);
-            count += 1;
-        });
+        self.visit_listpack(
+            #[inline(always)]
+            |element| {
+                element.write(&mut bytes);
+                count += 1;
+            },
+        );
         debug_assert_eq!(bytes.len(), self.weight);
         (bytes, count)
     }
@@ -71,12 +77,14 @@ impl Block {
 }
 
 /// Validates and consumes the first element.
+#[inline(always)]
 fn checked<'a>(rest: &mut &'a [u8]) -> Option<Element<'a>> {
     let (element, width) = listpack::checked_first(rest)?;
     *rest = &rest[width..];
     Some(element)
 }
 
+#[inline]
 fn checked_number(rest: &mut &[u8]) -> Option<i64> {
     if let Element::Int(number) = checked(rest)? { Some(number) } else { None }
 }
