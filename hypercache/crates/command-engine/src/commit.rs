@@ -68,18 +68,15 @@ impl Engine {
 }
 
 /// Waits until the WAL meets the `fsync` policy up to `sequence`. Other ready tasks on this thread run first, so that
-/// one write call serves them all.
+/// one write call and one fsync serve them all.
 ///
 /// # Errors
 /// The WAL cannot be written, and the record may be lost.
 pub async fn wait_for_wal(wal: &Arc<Log>, sequence: Sequence, fsync: Fsync) -> Result<(), LogFailure> {
-    if fsync == Fsync::Always {
-        return wal.until_synced(sequence).await;
-    }
     if wal.written() < sequence {
         yield_to_writers().await;
     }
-    write_wal(wal, sequence)
+    if fsync == Fsync::Always { wal.until_synced(sequence).await } else { write_wal(wal, sequence) }
 }
 
 /// Writes the WAL up to `sequence` without syncing it. The first task to call this also writes the other tasks'
