@@ -22,9 +22,13 @@ pub struct Call<'a> {
 
 impl<'a> Call<'a> {
     /// The keys among its arguments.
+    #[inline]
     pub fn keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let args = self.args;
-        self.command.spec.keys.positions(args).filter_map(move |at| args.get(at))
+        // Most commands have one key, which is much cheaper to find than `positions`.
+        let several = (!self.command.has_one_key(args)).then(|| self.command.spec.keys.positions(args));
+        let positions = several.is_none().then_some(1).into_iter().chain(several.into_iter().flatten());
+        positions.filter_map(move |at| args.get(at))
     }
 }
 

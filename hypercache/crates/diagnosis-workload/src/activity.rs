@@ -75,14 +75,16 @@ impl Stream {
     #[inline]
     pub fn sample(self, size: u64, weight: f64, now: UnixMillis) -> Option<f64> {
         let size = (size + 1) as f64 * weight;
-        let share = SECONDS.with(|seconds| {
+        let (events, sizes) = SECONDS.with(|seconds| {
             let current = &seconds[self as usize];
             let (_, events, sizes) = Some(current.get()).filter(|it| it.0 == now / 1000).unwrap_or_default();
             current.set((now / 1000, events + weight, sizes + size));
-            (weight / (events + weight)).max(size / (sizes + size))
+            (events + weight, sizes + size)
         });
-        let probability = (EXACT_EVENTS * share).min(1.0);
-        (probability == 1.0 || f64::from(rand::random::<f32>()) < probability).then(|| weight / probability)
+        // Most events are not sampled, and need no division.
+        let random = f64::from(rand::random::<f32>()) / EXACT_EVENTS;
+        let probability = || (EXACT_EVENTS * (weight / events).max(size / sizes)).min(1.0);
+        (random * events < weight || random * sizes < size).then(|| weight / probability())
     }
 }
 

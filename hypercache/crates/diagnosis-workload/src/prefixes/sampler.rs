@@ -4,11 +4,11 @@
 //! event is sampled if a point of a Poisson process falls into it. Frequent events and large events therefore get half
 //! of the samples each, and an event that is not sampled costs one subtraction.
 //!
-//! With a budget of K, the first K events are counted exactly, and the n-th is then sampled with probability K / n.
-//! That holds the relative error of the totals constant. The threads of a node can share n. So that recent rates stay
-//! useful, a thread's probability never falls below K / 200 samples per second, nor below `PROBABILITY_MIN`.
+//! With a budget of K, the first K events are counted exactly, and the n-th is then sampled with probability
+//! K / (K + n). That holds the relative error of the totals constant. The threads of a node can share n. So that recent
+//! rates stay useful, a thread's probability never falls below K / 200 samples per second, nor below `PROBABILITY_MIN`.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -18,6 +18,8 @@ use hypercache_data::value::split_mix;
 const PROBABILITY_MIN: f64 = 1.0 / 256.0;
 /// The mean amount follows about this many events.
 const MEAN_EVENTS: f64 = 100_000.0;
+/// The probability is revised when the events of the current second have grown by this share.
+const REVISED_AFTER: f64 = 1.0 / 64.0;
 /// The distance after which a disabled sampler checks its budget again.
 const DISABLED_DISTANCE: i64 = 1 << 20;
 
@@ -28,13 +30,17 @@ pub struct Sampler {
     left: Cell<i64>,
     /// The length of an event beyond its amount.
     base: Cell<i64>,
-    state: Cell<State>,
+    state: RefCell<State>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct State {
     /// The mean distance between points; 0 samples every event.
     spacing: f64,
+    /// The budget that `spacing` was chosen for.
+    budget: u64,
+    /// The estimated number and amount of the events since then, which the fields below do not include.
+    unrevised: (f64, f64),
     /// The estimated number of events so far.
     events: f64,
     mean_amount: f64,
@@ -58,9 +64,17 @@ impl Sampler {
 
     /// A sampler that makes the same choices on every run, unless `seed` is 0.
     pub const fn seeded(seed: u64) -> Self {
-        let state =
-            State { spacing: 0.0, events: 0.0, mean_amount: 0.0, second: 0, recent: [0.0; 2], random: seed };
-        Self { left: Cell::new(0), base: Cell::new(1), state: Cell::new(state) }
+        let state = State {
+            spacing: 0.0,
+            budget: 0,
+            unrevised: (0.0, 0.0),
+            events: 0.0,
+            mean_amount: 0.0,
+            second: 0,
+            recent: [0.0; 2],
+            random: seed,
+        };
+        Self { left: Cell::new(0), base: Cell::new(1), state: RefCell::new(state) }
     }
 
     /// Whether an event is sampled. If so, `weigh` must follow.
@@ -81,47 +95,55 @@ impl Sampler {
     /// disables sampling. `shared` counts the events of all threads that share the budget.
     #[cold]
     pub fn weigh(&self, amount: u64, (budget, shared): (u64, &AtomicU64), now: UnixMillis) -> Option<f64> {
-        let mut state = self.state.get();
+        let state = &mut *self.state.borrow_mut();
         if budget == 0 {
             self.left.set(DISABLED_DISTANCE);
-            self.state.set(State { spacing: 0.0, ..state });
+            (state.spacing, state.budget) = (0.0, 0);
             return None;
         }
-        if state.random == 0 {
-            state.random = now ^ (std::ptr::from_ref(self).addr() as u64).rotate_left(32);
+        let (base, amount) = (self.base.get() as f64, amount.cast_signed() as f64);
+        let weight =
+            if state.spacing > 0.0 { 1.0 / (1.0 - (-(base + amount) / state.spacing).exp()) } else { 1.0 };
+        state.unrevised = (state.unrevised.0 + weight, state.unrevised.1 + amount * weight);
+        if state.unrevised.0 >= state.recent[0] * REVISED_AFTER
+            || (now / 1000, budget) != (state.second, state.budget)
+        {
+            if state.random == 0 {
+                state.random = now ^ (std::ptr::from_ref(self).addr() as u64).rotate_left(32);
+            }
+            self.base.set(state.revise((budget, shared), now / 1000));
         }
-        let length = self.base.get() as f64 + amount as f64;
-        let weight = if state.spacing > 0.0 { -1.0 / (-length / state.spacing).exp_m1() } else { 1.0 };
-        let whole_events = (state.events + weight) as u64 - state.events as u64;
-        let shared = shared.fetch_add(whole_events, Relaxed) as f64;
-        let probability = state.count(amount as f64, weight, (budget as f64, shared), now / 1000);
-        let base = state.mean_amount.ceil().max(1.0);
-        state.spacing = (base + state.mean_amount) * (1.0 / probability - 1.0);
-        let left = if state.spacing > 0.0 { -state.spacing * state.uniform().ln() } else { 0.0 };
-        self.base.set(base as i64);
-        self.left.set(left as i64);
-        self.state.set(state);
+        self.left.set(if state.spacing > 0.0 { (-state.spacing * state.uniform().ln()) as i64 } else { 0 });
         Some(weight)
     }
 }
 
 impl State {
-    /// Counts a sample, and returns the probability for the next events.
-    fn count(&mut self, amount: f64, weight: f64, (budget, shared): (f64, f64), second: u64) -> f64 {
-        self.events += weight;
-        self.mean_amount += (amount - self.mean_amount) * (weight / self.events.min(MEAN_EVENTS)).min(1.0);
+    /// Chooses the spacing for the next events, and returns their length beyond the amount.
+    #[inline(never)]
+    fn revise(&mut self, (budget, shared): (u64, &AtomicU64), second: u64) -> i64 {
+        let (events, amount) = std::mem::take(&mut self.unrevised);
+        let shared = shared.fetch_add((self.events + events) as u64 - self.events as u64, Relaxed) as f64;
+        self.events += events;
+        self.mean_amount +=
+            (amount / events - self.mean_amount) * (events / self.events.min(MEAN_EVENTS)).min(1.0);
+        self.recent[0] += events;
         if second != self.second {
             self.recent = [0.0, if second == self.second + 1 { self.recent[0] } else { 0.0 }];
-            self.second = second;
         }
-        self.recent[0] += weight;
-        let rate = self.recent[0].max(self.recent[1]);
-        (budget / self.events.max(shared)).max(budget / 200.0 / rate).clamp(PROBABILITY_MIN, 1.0)
+        (self.second, self.budget) = (second, budget);
+        let (budget, all, rate) =
+            (budget as f64, self.events.max(shared), self.recent[0].max(self.recent[1]));
+        let for_totals = if all <= budget { 1.0 } else { budget / (budget + all) };
+        let probability = for_totals.max(budget / 200.0 / rate).clamp(PROBABILITY_MIN, 1.0);
+        let base = self.mean_amount.ceil().max(1.0);
+        self.spacing = (base + self.mean_amount) * (1.0 / probability - 1.0);
+        base as i64
     }
 
     /// A random number in (0, 1].
     fn uniform(&mut self) -> f64 {
-        ((split_mix::next(&mut self.random) >> 11) + 1) as f64 / (1_u64 << 53) as f64
+        ((split_mix::next(&mut self.random) >> 11) + 1).cast_signed() as f64 / (1_u64 << 53) as f64
     }
 }
 
@@ -155,7 +177,7 @@ mod tests {
             assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
             assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
         }
-        assert!(samples < 1_000_000, "{samples}");
+        assert!(samples < 800_000, "{samples}");
     }
 
     #[test]
@@ -174,7 +196,7 @@ mod tests {
         }
         assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
         assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
-        assert!(samples < 1_000_000, "{samples}");
+        assert!(samples < 800_000, "{samples}");
     }
 
     #[test]
