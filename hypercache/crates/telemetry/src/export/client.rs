@@ -8,16 +8,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hypercache_base::backoff::Backoff;
-use hypercache_config::otlp::Signal;
 use hypercache_system::background::Yielder;
 use opentelemetry::InstrumentationScope;
-use opentelemetry_proto::tonic::logs::v1::{ResourceLogs, ScopeLogs};
-use opentelemetry_proto::tonic::metrics::v1::{Metric, ResourceMetrics, ScopeMetrics};
+use opentelemetry_proto::tonic::common::v1 as common;
+use opentelemetry_proto::tonic::metrics::v1::Metric;
 use opentelemetry_proto::tonic::resource::v1 as otlp;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans};
 use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::SpanData;
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -39,7 +36,7 @@ const THROTTLE_MAX: Duration = Duration::from_secs(3600);
 /// The items of one request. A queue fills only the field of its signal.
 #[derive(Default)]
 pub(super) struct Batch {
-    pub(super) spans: Vec<SpanData>,
+    pub(super) spans: Vec<Vec<u8>>,
     pub(super) lines: Vec<Vec<u8>>,
     pub(super) metrics: Vec<Metric>,
 }
@@ -49,6 +46,24 @@ pub(super) struct Batch {
 pub(super) struct Export {
     #[prost(bytes = "bytes", tag = "1")]
     resource: Bytes,
+}
+
+/// A `ResourceSpans`, `ResourceLogs` or `ResourceMetrics` with one scope.
+#[derive(Message)]
+struct OfResource {
+    #[prost(message, required, tag = "1")]
+    resource: otlp::Resource,
+    #[prost(message, required, tag = "2")]
+    scope: OfScope,
+}
+
+/// A `ScopeSpans`, `ScopeLogs` or `ScopeMetrics`. Its items are encoded beforehand, so that the thread can yield between them.
+#[derive(Message)]
+struct OfScope {
+    #[prost(message, required, tag = "1")]
+    scope: common::InstrumentationScope,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    items: Vec<Vec<u8>>,
 }
 
 /// A stop request, with the time by which the exports must end.
@@ -69,7 +84,6 @@ enum Transport {
 
 /// Sends one signal to its receiver. A pause after a failure also holds back later batches.
 pub(super) struct Client {
-    signal: Signal,
     transport: Transport,
     resource: otlp::Resource,
     scope: InstrumentationScope,
@@ -97,7 +111,6 @@ impl Client {
         };
         let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
         Ok(Self {
-            signal: settings.signal,
             transport,
             resource: otlp::Resource { attributes, ..Default::default() },
             scope: scope.clone(),
@@ -162,25 +175,11 @@ impl Client {
     }
 
     fn encode(&self, Batch { spans, lines, metrics }: Batch) -> Export {
-        let (resource, scope) = (Some(self.resource.clone()), Some((&self.scope, None).into()));
-        let mut yielder = Yielder::begin();
-        let encoded = match self.signal {
-            Signal::Traces => {
-                let spans = spans.into_iter().inspect(|_| yielder.step()).map(Into::into).collect();
-                let scope_spans = vec![ScopeSpans { scope, spans, ..Default::default() }];
-                ResourceSpans { resource, scope_spans, ..Default::default() }.encode_to_vec()
-            }
-            Signal::Logs => {
-                let log_records =
-                    lines.iter().inspect(|_| yielder.step()).map(|line| logs::record(line)).collect();
-                let scope_logs = vec![ScopeLogs { scope, log_records, ..Default::default() }];
-                ResourceLogs { resource, scope_logs, ..Default::default() }.encode_to_vec()
-            }
-            Signal::Metrics => {
-                let scope_metrics = vec![ScopeMetrics { scope, metrics, ..Default::default() }];
-                ResourceMetrics { resource, scope_metrics, ..Default::default() }.encode_to_vec()
-            }
-        };
-        Export { resource: encoded.into() }
+        let (mut items, mut yielder) = (spans, Yielder::begin());
+        let lines = lines.into_iter().map(|line| logs::record(&line).encode_to_vec());
+        let metrics = metrics.into_iter().map(|metric| metric.encode_to_vec());
+        items.extend(lines.chain(metrics).inspect(|_| yielder.step()));
+        let scope = OfScope { scope: (&self.scope, None).into(), items };
+        Export { resource: OfResource { resource: self.resource.clone(), scope }.encode_to_vec().into() }
     }
 }

@@ -10,8 +10,10 @@ use hypercache_system::background::Yielder;
 use hypercache_tls::client::Credentials;
 use opentelemetry::trace::Status;
 use opentelemetry::{InstrumentationScope, Value};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SpanData;
+use prost::Message as _;
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::emitter::Emitter;
@@ -24,7 +26,8 @@ use crate::message::limited;
 use crate::own::{OwnMeters, Reason, Stage};
 
 enum Outgoing {
-    Span(Box<SpanData>, Reason),
+    /// An encoded OTLP span.
+    Span(Vec<u8>, Reason),
     Line(Vec<u8>),
     Metrics(Chunk),
 }
@@ -113,10 +116,11 @@ impl ExportQueue {
         Ok(Some(Arc::new(Self { signal, sender, batch, complete, stop, finished, own })))
     }
 
+    /// Encodes the span while it is in the CPU cache, which also makes it one small allocation.
     pub(crate) fn push(&self, mut span: SpanData, reason: Reason) {
         self.offer(1, Some(reason), || {
             truncate_texts(&mut span);
-            Outgoing::Span(Box::new(span), reason)
+            Outgoing::Span(Span::from(span).encode_to_vec(), reason)
         });
     }
 
@@ -223,7 +227,7 @@ impl Task {
         for outgoing in queued {
             match outgoing {
                 Outgoing::Span(span, reason) => {
-                    batch.spans.push(*span);
+                    batch.spans.push(span);
                     reasons.push(reason);
                 }
                 Outgoing::Line(line) => batch.lines.push(line),
