@@ -19,13 +19,14 @@ pub struct Long {
 }
 
 impl Long {
-    /// Shares `bytes` as a slice of `buffer`. Returns `None` if they are outside the buffer, or if the rest
-    /// of the allocation exceeds one eighth of their length.
+    /// Shares `bytes` as a slice of `buffer`. Returns `None` if they are outside the buffer, or if the allocation
+    /// is larger than a copy's, and its rest exceeds one eighth of their length.
     pub fn within(buffer: &Arc<Vec<u8>>, bytes: &[u8]) -> Option<Self> {
         let from = bytes.as_ptr().addr().checked_sub(buffer.as_ptr().addr())?;
         let lies_within = from.checked_add(bytes.len())? <= buffer.len();
-        let unused = size_class(buffer.capacity()).saturating_sub(bytes.len());
-        (lies_within && unused <= bytes.len() / 8).then(|| Self::part(buffer, from, bytes.len()))
+        let allocated = size_class(buffer.capacity());
+        (lies_within && allocated <= size_class(bytes.len()).max(bytes.len() + bytes.len() / 8))
+            .then(|| Self::part(buffer, from, bytes.len()))
     }
 
     fn part(buffer: &Arc<Vec<u8>>, from: usize, len: usize) -> Self {
@@ -96,6 +97,7 @@ mod tests {
         assert_eq!((long.bytes(), long.len()), (&buffer[500..8000], 7500));
         assert!(std::ptr::eq(long.bytes(), &buffer[500..8000]));
         assert_eq!(Long::within(&buffer, &buffer[..7000]), None);
+        assert!(Long::within(&buffer, &buffer[..7200]).is_some(), "a copy would take as much");
         // One more byte moves the buffer to the next size class, a fifth of which is unused.
         let larger = Arc::new(vec![0; 8193]);
         assert_eq!(Long::within(&larger, &larger[..8192]), None);

@@ -11,6 +11,7 @@ use bytes::BufMut;
 use hypercache_command::context::Place;
 use hypercache_data::prefetch::prefetch_all;
 use hypercache_resp::request::KeysAhead;
+use hypercache_resp::string::long;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 use crate::connection::end_reason::EndReason;
@@ -31,8 +32,6 @@ const FULL_GROWTH_BYTES: usize = 1 << 20;
 const FULL_GROWTH_DIVISOR: usize = 16;
 /// Spare capacity for what follows a large argument, usually options.
 const TRAILING_BYTES: usize = 128;
-/// From this size on, a value that fills most of the request buffer takes over the buffer instead of being copied.
-const ZERO_COPY_BYTES_MIN: usize = 256 * 1024;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Waits for input when none is pending. The input either waits for its round, or runs immediately from the
@@ -77,10 +76,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         let progress = self.batch(input, input.len());
         let used = self.parser.take_consumed();
-        self.pending.extend_from_slice(&input[used..]);
+        if used < input.len() {
+            self.keep_incomplete(&input[used..]);
+        }
         self.send(cx);
         self.account();
         Poll::Ready(progress)
+    }
+
+    /// Retains input from the thread's buffer. If much of a large argument has arrived, the connection's buffer gets its
+    /// final size immediately, because growing would copy the input again.
+    fn keep_incomplete(&mut self, input: &[u8]) {
+        let large = self.parser.partial_argument(input).filter(|it| it.len() >= LARGE_ARGUMENT_BYTES);
+        if let Some(size) =
+            large.map(|it| it.end + TRAILING_BYTES).filter(|size| *size <= FULL_GROWTH_DIVISOR * input.len())
+        {
+            // `read_more` checks the memory budget, and reports a failed allocation.
+            drop(self.pending.try_reserve_exact(size));
+        }
+        self.pending.extend_from_slice(input);
     }
 
     /// Reads more of an incomplete request.
@@ -121,7 +135,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Runs the pending input, of which `received` bytes are new.
     pub(super) fn run_pending(&mut self, cx: &mut Context<'_>, received: usize) -> Progress {
         let input = std::mem::take(&mut self.pending);
-        let progress = if input.len() < ZERO_COPY_BYTES_MIN {
+        // A long value that fills most of the buffer takes over the buffer instead of being copied.
+        let progress = if input.len() < long::BYTES_MIN {
             let progress = self.batch(&input, received);
             self.keep_unused(input);
             progress
