@@ -93,6 +93,7 @@ fn is_led_in_batch(call: &Call<'_>, session: &Session) -> bool {
         && session.routing.outbox.is_none()
         && session.transaction.is_none()
         && is_plain(call.command)
+        && !call.command.may_be_long(call.args)
 }
 
 impl<E: Executor> Routed<E> {
@@ -272,7 +273,8 @@ impl<E: Executor> Routed<E> {
         }
         let (me, mut effects) = (router.view.me(), Effects::default());
         let mut execution_ns = 0;
-        let sent_on = matches!(join, Join::One | Join::Merge(Merge::Combined));
+        // The forward handler can pass a long part, such as that of `KEYS`, to a worker.
+        let sent_on = matches!(join, Join::One | Join::Merge(Merge::Combined | Merge::Concat));
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
         for part in parts.iter_mut().filter(runs_here) {
             let is_as_planned = || leadership.is_none_or(|leadership| router.leads_as_planned(leadership));
@@ -329,7 +331,7 @@ impl<E: Executor> Routed<E> {
         let args = part.requests.first().map_or(call.args, OwnedArgs::view);
         let mut own = ReplyWriter::new(reply.protocol());
         own.expect_copies(memory::COPIES);
-        match self.inner.execute(&Call { args, ..*call }, session, &mut own) {
+        match session.alone(|session| self.inner.execute(&Call { args, ..*call }, session, &mut own)) {
             Ok(execution) => {
                 if execution.flow == Flow::Close {
                     // A `CLIENT KILL` has matched its caller, which still gets the merged reply.

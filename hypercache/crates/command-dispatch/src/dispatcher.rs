@@ -2,9 +2,10 @@
 
 mod exec;
 mod scripting;
+mod workers;
 
 use std::hint::cold_path;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Instant;
 
 use hypercache_cluster::Cluster;
@@ -26,7 +27,7 @@ use hypercache_session::transaction::Transaction;
 use hypercache_store::Store;
 use hypercache_store::streams::ForwardReason;
 
-use crate::dispatcher::scripting::Job;
+use crate::dispatcher::workers::Workers;
 use crate::handler::{Context, Handler};
 use crate::transaction::queue;
 use crate::{Admin, Services, read_only};
@@ -36,12 +37,12 @@ pub struct Dispatch {
     engine: Arc<Engine>,
     node: Arc<Services>,
     pub(crate) admin: Arc<dyn Admin>,
-    /// The queue of the script thread. If none, scripts run on the calling thread.
-    scripts: Option<mpsc::Sender<Job>>,
+    /// If none, scripts and long commands run on the calling thread.
+    workers: Option<Workers>,
 }
 
 impl Dispatch {
-    /// A dispatcher that runs scripts on the calling thread. It connects the node's client-side caching and monitors to its
+    /// A dispatcher that runs everything on the calling thread. It connects the node's client-side caching and monitors to its
     /// router.
     pub fn new(engine: Arc<Engine>, node: Services, admin: Arc<dyn Admin>) -> Self {
         if let Some(router) = &node.router {
@@ -49,7 +50,7 @@ impl Dispatch {
             router.share_monitors(&node.profiler);
             router.set_clients(Arc::clone(&node.clients));
         }
-        Self { engine, node: Arc::new(node), admin, scripts: None }
+        Self { engine, node: Arc::new(node), admin, workers: None }
     }
 
     pub fn services(&self) -> &Arc<Services> {
@@ -98,7 +99,10 @@ impl Executor for Dispatch {
         if is_data {
             self.note_read(session);
         }
-        if outcome.as_ref().is_err_and(|error| error.is(Cause::StoreFull)) {
+        if let Some(why) = outcome.as_ref().err().and_then(ReplyError::postponed) {
+            cold_path();
+            return self.postpone(why, call, session, reply);
+        } else if outcome.as_ref().is_err_and(|error| error.is(Cause::StoreFull)) {
             cold_path();
             session.called = false;
         } else if self.node.profiler.monitors.any() {

@@ -6,6 +6,7 @@ use hypercache_command::context::Place;
 use hypercache_command::spec::{Access, Flags, Group, Keys, NodeCommand, Run, SessionCommand, Spec};
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_command_engine::Engine;
+use hypercache_command_engine::lock_waits::impatience;
 use hypercache_config::Eviction;
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::Session;
@@ -172,6 +173,8 @@ fn watch(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         return Err(ReplyError::err("WATCH inside MULTI is not allowed"));
     }
     let (store, now) = (session.selected(), session.now());
+    // Watching a key twice has no effect, so the command can be postponed halfway.
+    let _impatience = impatience(session);
     let watched = session.watched.get_or_insert_with(|| WatchList::new(Arc::clone(registry)));
     watched.add(store, args.from(1), now, listener)?;
     if let Some((streams, store)) = registry.streams().zip(registry.selected(store)) {

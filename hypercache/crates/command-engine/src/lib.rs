@@ -10,6 +10,8 @@ pub mod disposal;
 mod eviction;
 pub mod gate;
 pub mod leadership;
+pub mod lock_waits;
+pub mod long;
 pub mod observed;
 mod prefixes;
 pub mod profiler;
@@ -21,6 +23,7 @@ pub mod reserve;
 mod shadow;
 mod traffic;
 pub mod transaction;
+mod unusual;
 pub mod version;
 
 use std::hint::cold_path;
@@ -34,7 +37,6 @@ use hypercache_command::{Call, Command, Context, Execution, ReplyError, error};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::caller::Caller;
 use hypercache_session::deferred::Remote;
-use hypercache_session::pending_commit::PendingCommit;
 use hypercache_session::pubsub::Notifier;
 use hypercache_session::{Client, Session};
 use hypercache_store::admission::Arrival;
@@ -43,7 +45,7 @@ use hypercache_store::eviction::Evictor;
 use hypercache_store::pause_points::Point;
 use hypercache_store::streams::ForwardReason;
 use hypercache_store::{Registry, Selected, Store};
-use hypercache_telemetry::{ExpiryMode, Telemetry, operation};
+use hypercache_telemetry::{ExpiryMode, Telemetry};
 pub use observed::Observed;
 
 use crate::blocking::Waiters;
@@ -153,6 +155,8 @@ pub struct Engine {
     notifier: Arc<Notifier>,
     evictor: Evictor,
     profiler: Arc<Profiler>,
+    track_records: long::TrackRecords,
+    lock_waits: lock_waits::LockWaits,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -175,7 +179,18 @@ impl Engine {
         profiler: Arc<Profiler>,
     ) -> Self {
         let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&notifier) as Arc<dyn Listener>);
-        Self { registry, disposal, telemetry, waiters, notifier, evictor, profiler }
+        let (track_records, lock_waits) = Default::default();
+        Self {
+            registry,
+            disposal,
+            telemetry,
+            waiters,
+            notifier,
+            evictor,
+            profiler,
+            track_records,
+            lock_waits,
+        }
     }
 
     pub fn reach(&self, call: &Call<'_>, session: &Session) -> Result<Reach, ReplyError> {
@@ -217,7 +232,10 @@ impl Engine {
         let locks = context.locks();
         // Release the held locks before waiting for other locks, to avoid a deadlock.
         *locks = Locks::default();
-        *locks = self.wait_for_locks(call, session, call.command.spec.flags.has(Flags::WRITE))?;
+        let lock = || self.wait_for_locks(call, session, call.command.spec.flags.has(Flags::WRITE));
+        let places =
+            || if let Ok(Reach::Keys(places)) = self.reach(call, session) { Some(places) } else { None };
+        *locks = self.lock_or_yield(session, lock, places)?;
         let lock_wait_ns = self.note_lock_wait(locks);
         self.admit(call, &session.caller(), locks)?;
         if lock_wait_ns > 0 {
@@ -539,10 +557,6 @@ fn prepare_context<'c>(
     }
 }
 
-fn empties_stores(command: &Command) -> bool {
-    command.spec.flags.has(Flags::FLUSHES)
-}
-
 impl Executor for Engine {
     fn execute(
         &self,
@@ -563,9 +577,13 @@ impl Executor for Engine {
             cold_path();
             self.lock_and_admit(call, session, &mut context)?;
         }
+        let mut unusual = None;
+        if call.command.may_be_long(call.args) {
+            cold_path();
+            unusual = self.begin_unusual(call, session, &mut context, reply.len())?;
+        }
         self.registry.pause_at(Point::Locked);
         self.reserve_request(call, store, context.locks())?;
-        let flushing = empties_stores(call.command).then(|| operation::STORE_FLUSH.start());
         context.begin();
         let blocking_mode = if session.may_wait() { BlockingMode::MayWait } else { BlockingMode::Immediate };
         prepare_context(
@@ -576,15 +594,9 @@ impl Executor for Engine {
             blocking_mode,
         );
         let outcome = self.run(call, &session.client, &mut context, reply);
-        if let Some(flushing) = flushing {
+        if let Some(unusual) = unusual {
             cold_path();
-            match &outcome {
-                Err(refusal) if refusal.cause() == error::Cause::Client => flushing.refuse(),
-                _ => flushing.finish(&outcome, |error| error.prefix),
-            }
-            if outcome.is_ok() {
-                session.await_commit(PendingCommit::of_flush(call.command));
-            }
+            self.end_unusual(unusual, (call, &outcome), session, &mut context, reply);
         }
         self.commit(context.locks(), session);
         // Serve other waiters before queueing this command, so that its own changes, such as a new consumer, do not

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use hypercache_command::context::Effects;
 use hypercache_command::error::Cause;
-use hypercache_command::spec::{Flags, NodeCommand, Run};
+use hypercache_command::spec::{NodeCommand, Run};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_resp::ReplyWriter;
@@ -352,7 +352,8 @@ impl<E> Observed<E> {
 #[inline]
 pub fn blocks_on_request(call: &Call<'_>) -> bool {
     let spec = call.command.spec;
-    spec.flags.has(Flags::BLOCKING) || matches!(spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
+    spec.timeout.is_some_and(|timeout| timeout.position(call.args).is_some())
+        || matches!(spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
 }
 
 #[inline(always)]

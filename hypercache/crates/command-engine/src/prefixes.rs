@@ -1,6 +1,7 @@
 //! Attributes a command's accesses and bytes to the patterns of its keys, and looks for stampedes.
 
 use hypercache_command::key_usage::{KEYS_MAX, Sampled};
+use hypercache_command::spec::Flags;
 use hypercache_command::spec::{ReadKind, Usage};
 use hypercache_command::{Call, Context, key_usage};
 use hypercache_data::keyspace::departure::Departure;
@@ -58,7 +59,7 @@ pub(super) fn count(context: &Context<'_>, call: &Call<'_>, (client, costs): (&C
 fn count_activity(context: &Context<'_>, call: &Call<'_>, (client, costs): (&Client, &Costs), weight: f64) {
     let (effects, spec) = (context.effects(), call.command.spec);
     let deletes = effects.changes > 0
-        && (spec.usage.figure(call.args) == Some(Figure::Deletes) || crate::empties_stores(call.command));
+        && (spec.usage.figure(call.args) == Some(Figure::Deletes) || spec.flags.has(Flags::FLUSHES));
     let (stream, deletions, writes) = match () {
         () if deletes => (Stream::Deletions, effects.changes, 0),
         () if effects.misses > 0 => (Stream::Misses, 0, effects.changes),

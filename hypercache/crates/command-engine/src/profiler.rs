@@ -4,7 +4,7 @@
 
 mod audit;
 pub mod command_log;
-mod costs;
+pub(crate) mod costs;
 pub mod hot_keys;
 pub mod latency;
 mod observers;

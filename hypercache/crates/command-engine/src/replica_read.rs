@@ -15,6 +15,9 @@ use hypercache_store::streams::{EXPIRY_MARGIN, ForwardReason, Read, Streams};
 use hypercache_store::{Registry, Store};
 use smallvec::SmallVec;
 
+use crate::lock_waits::impatience;
+use crate::long::Trial;
+use crate::unusual::signature_in;
 use crate::{BlockingMode, Engine, know_keys, only_key, prepare_context};
 
 /// The outcome of a read that has run here, or why its leader must run it.
@@ -97,6 +100,7 @@ impl Engine {
             only = [Key { bytes, place, is_found: false }];
             &mut only[..]
         } else {
+            let _impatience = impatience(session);
             several = lock_keys(streams, call, (registry, store), &mut context)?;
             &mut several[..]
         };
@@ -111,9 +115,17 @@ impl Engine {
         }
         let lock_wait_ns = self.note_lock_wait(context.locks());
         context.begin_at(time);
+        let signature = call.command.may_be_long(call.args).then(|| signature_in(&context, call)).flatten();
+        if signature.is_some_and(|signature| self.track_records.forwards(signature)) {
+            return Err(ForwardReason::Command);
+        }
+        let trial = signature.map(Trial::start);
         prepare_context(&mut context, call.command, || session.caller(), BlockingMode::Immediate);
         let mark = reply.len();
         let outcome = self.run(call, &session.client, &mut context, reply);
+        if let Some(trial) = trial.filter(|_| outcome.is_ok()) {
+            self.end_trial(trial);
+        }
         if outcome.as_ref().is_err_and(|error| *error == ReplyError::from(Damaged)) {
             // Each node compresses on its own, so the leader's value is probably intact.
             reply.truncate(mark);

@@ -10,7 +10,7 @@ pub use cause::Cause;
 use hypercache_base::budget::Refused;
 use hypercache_resp::reply::Cut;
 use hypercache_store::script_gate::Overdue;
-pub use not_run::NotRun;
+pub use not_run::{NotRun, Postponed};
 
 use crate::error::not_run::Verdict;
 
@@ -96,8 +96,19 @@ impl ReplyError {
     pub fn not_run(&self) -> Option<NotRun> {
         match self.verdict {
             Verdict::NotRun(reason) => Some(reason),
-            Verdict::Final | Verdict::Unknown => None,
+            Verdict::Final | Verdict::Unknown | Verdict::Postponed(_) => None,
         }
+    }
+
+    /// Why the command must run later or on another thread, if it must.
+    #[inline]
+    pub fn postponed(&self) -> Option<Postponed> {
+        if let Verdict::Postponed(reason) = self.verdict { Some(reason) } else { None }
+    }
+
+    const fn postponed_because(mut self, reason: Postponed) -> Self {
+        self.verdict = Verdict::Postponed(reason);
+        self
     }
 
     /// Whether the command's outcome is unknown. Always false for an error that has arrived as text.
@@ -281,6 +292,12 @@ pub const STORE_IN_USE: ReplyError = ReplyError::err(
 /// The keys' leader is changing, or this node is not ready to lead yet. The command has not run.
 pub const NOT_LED: ReplyError = ReplyError::new("TRYAGAIN", "The partition leader is changing; try again")
     .not_run_because(NotRun::LeaderChanging);
+/// See `Postponed::Long`.
+pub const LONG: ReplyError =
+    ReplyError::new("TRYAGAIN", "the command may take long").postponed_because(Postponed::Long);
+/// See `Postponed::Locked`.
+pub const LOCKED: ReplyError =
+    ReplyError::new("TRYAGAIN", "the keys are locked").postponed_because(Postponed::Locked);
 /// Redis's error for a blocked client whose keys this node no longer leads.
 pub const NO_LONGER_LED: ReplyError = ReplyError::new(
     "UNBLOCKED",

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use hypercache_data::value::equality::same_bytes;
 use hypercache_resp::Args;
 
-use crate::spec::{Flags, Keys, ReadKind, Run, Spec};
+use crate::spec::{Flags, Group, Keys, ReadKind, Run, Spec, Usage};
 use crate::{Names, families};
 
 /// The longest name of a command, or of a subcommand without its container.
@@ -32,6 +32,8 @@ pub struct Command {
     arguments_of_one_key: usize,
     /// The lowest argument count with which it can run, and by how many that may be exceeded.
     arguments: (usize, usize),
+    /// The lowest argument count with which it can take long.
+    arguments_of_long: usize,
 }
 
 impl Command {
@@ -39,6 +41,12 @@ impl Command {
     #[inline(always)]
     pub fn accepts(&self, args: Args<'_>) -> bool {
         args.len().wrapping_sub(self.arguments.0) <= self.arguments.1
+    }
+
+    /// Whether it is a data command that can take long with these arguments, given large values.
+    #[inline(always)]
+    pub fn may_be_long(&self, args: Args<'_>) -> bool {
+        args.len() >= self.arguments_of_long
     }
 
     /// Whether it has a flag, itself or through its container. A container only passes its flags on.
@@ -141,6 +149,21 @@ impl Recent {
     }
 }
 
+fn arguments_of_long(spec: &Spec) -> usize {
+    /// Any command can take long with this many arguments.
+    const MANY: usize = 1024;
+    let (flags, is_fast) = (spec.flags, spec.flags.has(Flags::FAST));
+    match spec.group {
+        _ if !matches!(spec.run, Run::Data(_)) || flags.has(Flags::WRAPPED) => usize::MAX,
+        _ if flags.has(Flags::WALKS) || spec.keys == Keys::None && (!is_fast || flags.has(Flags::WRITE)) => 0,
+        // The optional argument of a pop is a count.
+        _ if is_fast && matches!(spec.usage, Usage::Pop) => usize::from(spec.arity.unsigned_abs()) + 1,
+        Group::String | Group::Generic => MANY,
+        _ if is_fast => MANY,
+        _ => 0,
+    }
+}
+
 impl Table {
     fn build() -> Self {
         static UNKNOWN: Spec = Spec::unknown();
@@ -176,7 +199,17 @@ impl Table {
         let reads_keys =
             matches!(spec.run, Run::Data(_)) && spec.answered_by_keys() && spec.flags.has(Flags::READONLY);
         let read_kind = if reads_keys { spec.read_kind } else { ReadKind::Other };
-        self.commands.push(Command { id, name, container, spec, read_kind, arguments_of_one_key, arguments });
+        let arguments_of_long = arguments_of_long(spec);
+        self.commands.push(Command {
+            id,
+            name,
+            container,
+            spec,
+            read_kind,
+            arguments_of_one_key,
+            arguments,
+            arguments_of_long,
+        });
         id
     }
 

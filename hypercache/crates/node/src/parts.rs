@@ -95,7 +95,7 @@ impl Parts {
         probe::attach(&state);
         let replication =
             membership.map(|it| it.replication(&state)).transpose().map_err(NodeError::Thread)?;
-        let dispatch = state.dispatcher().start_scripts().map_err(NodeError::Thread)?;
+        let dispatch = state.dispatcher().start_workers().map_err(NodeError::Thread)?;
         let handler = membership::forward_handler(&state, &dispatch).map_err(NodeError::Thread)?;
         let executor = executors::for_clients(&dispatch);
         let http = Arc::new(http_state(&state, &executor, &stopping));

@@ -130,6 +130,38 @@ impl ReplyWriter {
         std::mem::take(&mut self.written.own)
     }
 
+    /// As `raw`, without a copy if nothing precedes the bytes.
+    pub fn adopt(&mut self, bytes: Vec<u8>) {
+        if self.written.is_empty() && bytes.len() > self.written.own.capacity() {
+            self.written.own = bytes;
+        } else {
+            self.raw(&bytes);
+        }
+    }
+
+    /// Removes the bulk strings that `keeps` rejects, and returns their number. The output must consist of unshared bulk
+    /// strings.
+    pub fn retain_bulks(&mut self, keeps: impl Fn(&[u8]) -> bool) -> usize {
+        // Output that was cut is incomplete, and is never sent.
+        let own = if self.cut.is_none() { &mut self.written.own } else { return 0 };
+        let (mut read, mut kept, mut removed) = (0, 0, 0);
+        while read < own.len() {
+            let digits = own[read + 1..].iter().take_while(|byte| byte.is_ascii_digit());
+            let (start, len) =
+                digits.fold((read + 3, 0), |(at, len), it| (at + 1, 10 * len + usize::from(it - b'0')));
+            let end = start + len + 2;
+            if keeps(&own[start..start + len]) {
+                own.copy_within(read..end, kept);
+                kept += end - read;
+            } else {
+                removed += 1;
+            }
+            read = end;
+        }
+        own.truncate(kept);
+        removed
+    }
+
     /// Appends a reply that was built separately so that its length could be written first.
     pub fn append(&mut self, other: &Self) {
         debug_assert_eq!(self.protocol, other.protocol, "both are for the same client");

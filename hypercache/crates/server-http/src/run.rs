@@ -16,7 +16,7 @@ use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_security::acl::log::DenialContext;
 use hypercache_session::identity::Identity;
 use hypercache_session::parked::{Answer, Waiting};
-use hypercache_session::session::Frontend;
+use hypercache_session::session::{Frontend, Thread};
 use hypercache_session::{Activity, Client, Session, pause};
 use hypercache_store::Store;
 use hypercache_telemetry::{BatchSample, Sent, TraceContext, nanoseconds};
@@ -64,6 +64,7 @@ impl<'a> Runner<'a> {
         let mut session = Session::new(client, Frontend::Http, caller.user.clone(), rand::random());
         session.select(store.selected());
         session.set_protocol(Protocol::Resp3);
+        session.thread = Thread::Shared;
         session.set_trace(Some(caller.trace.clone()));
         let received = Instant::now();
         session.begin_batch(received);
@@ -211,6 +212,7 @@ impl<'a> Runner<'a> {
             self.wait(true).await?;
         }
         self.session.rules.exempt();
+        self.session.thread = Thread::Own;
         let mut replies = vec![Bytes::from_static(b"_\r\n"); commands.len()];
         let mut reply = ReplyWriter::new(Protocol::Resp3);
         for (position, args) in commands.iter().enumerate() {

@@ -1,5 +1,6 @@
 //! A request that has not run, because its database is being created, its partition has no leader, a client rule delays
-//! it, or the search indexes that it flushes are being dropped. The request runs again afterwards.
+//! it, its keys are locked, or the search indexes that it flushes are being dropped.
+//! The request runs again afterwards.
 
 use hypercache_command::ReplyError;
 use tokio::sync::watch;
@@ -18,6 +19,8 @@ pub struct Hold {
 
 impl Hold {
     pub const NO_DATABASE: usize = usize::MAX;
+    /// The `database` of a request that waits for a shard lock.
+    pub const LOCK: usize = usize::MAX - 3;
 
     /// A hold that concerns no database, and is released when `event` completes.
     pub fn until(event: impl Future<Output = ()> + Send + 'static) -> Self {

@@ -85,6 +85,8 @@ pub struct Parked {
     /// Another node may apply the request at any moment, so only that node's answer can end the wait.
     pub is_remote_write: bool,
     pub is_forwarded: bool,
+    /// The script thread or a worker runs it, whether or not its client still waits.
+    pub is_running: bool,
     /// See `end_if_blocked`.
     runs_first: AtomicBool,
     was_recalled: AtomicBool,
@@ -99,6 +101,11 @@ impl Parked {
         Self { is_remote_write: writes, is_forwarded: true, ..Self::new(call, unserved) }
     }
 
+    /// A request for the script thread or a worker.
+    pub fn running(call: &Call<'_>) -> Self {
+        Self { is_running: true, ..Self::new(call, None) }
+    }
+
     #[inline]
     pub fn new(call: &Call<'_>, unserved: Option<Unserved>) -> Self {
         Self {
@@ -110,6 +117,7 @@ impl Parked {
             remote: OnceLock::new(),
             is_remote_write: false,
             is_forwarded: false,
+            is_running: false,
             runs_first: AtomicBool::new(false),
             was_recalled: AtomicBool::new(false),
             state: Mutex::new(State::Waiting),

@@ -14,6 +14,7 @@ use hypercache_command::{Call, Execution, ReplyError};
 use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::journal::Via;
+use hypercache_data::keyspace::loan::Annex;
 use hypercache_data::value::split_mix;
 use hypercache_persistence_files::log::Sequence;
 use hypercache_resp::{Protocol, ReplyWriter};
@@ -66,6 +67,17 @@ pub enum Frontend {
     Http,
 }
 
+/// The kind of thread that runs a session's commands.
+#[derive(Debug, Clone, Copy)]
+pub enum Thread {
+    /// It may wait, and run long commands.
+    Own,
+    /// It serves other clients too. A command that would hold it up returns `Flow::Hold` or `Flow::Wait`.
+    Shared,
+    /// A worker, which runs a long command on a loan of its keys.
+    Worker(&'static Annex),
+}
+
 /// How the node presents itself to a socket's clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Port {
@@ -110,6 +122,7 @@ pub struct Session {
     /// The commands that are not reported yet.
     pub deferred: Option<Box<Deferred>>,
     pub port: Port,
+    pub thread: Thread,
     frontend: Frontend,
     protocol: Protocol,
     now: UnixMillis,
@@ -169,6 +182,24 @@ impl Session {
         session
     }
 
+    /// The session in which a worker runs this client's request. It takes over an open transaction.
+    pub fn for_worker(&mut self) -> Self {
+        let mut session = self.for_script();
+        (session.frontend, session.protocol, session.port) = (self.frontend, self.protocol, self.port);
+        (session.for_peer, session.routing.reads_replicas) = (self.for_peer, self.routing.reads_replicas);
+        session.transaction = self.transaction.take();
+        session.watched = self.watched.take_if(|_| session.transaction.is_some());
+        session
+    }
+
+    /// Runs commands that can be neither held nor parked for the sake of other clients.
+    pub fn alone<R>(&mut self, run: impl FnOnce(&mut Self) -> R) -> R {
+        let thread = std::mem::replace(&mut self.thread, Thread::Own);
+        let result = run(self);
+        self.thread = thread;
+        result
+    }
+
     fn at(
         (timer, now): (BatchTimer, UnixMillis),
         client: Arc<Client>,
@@ -203,6 +234,7 @@ impl Session {
             sentinel: None,
             link: 0,
             port: Port::Ordinary,
+            thread: Thread::Own,
             labels: Held::new(Table::Sessions),
             pushes: Pushes::default(),
             flushed_indexes: Vec::new(),
@@ -346,7 +378,7 @@ impl Session {
             return (Ok(Execution::default()), Duration::ZERO);
         };
         self.await_commit(due);
-        reply.raw(&written);
+        reply.adopt(written);
         (result, took)
     }
 

@@ -1,12 +1,13 @@
-//! Removes a client's state from a shard without making an I/O thread wait for a long-running script.
+//! Removes a client's state from a shard without making an I/O thread wait for a long command or script.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_store::Registry;
 
-/// Runs `work` under the shard's lock. If a long-running script may hold the lock, `work` is deferred until the script
-/// ends.
+/// Runs `work`, which must access no entry, under the shard's lock. If a long-running script may hold the lock, `work` is
+/// deferred until the script ends.
 pub fn later(
     registry: &Arc<Registry>,
     store: usize,
@@ -14,7 +15,8 @@ pub fn later(
     work: impl FnOnce(&mut Shard) + Send + 'static,
 ) {
     let Some(found) = registry.slot(store) else { return };
-    match registry.script_gate.lock(found.keyspace(), shard, false) {
+    let beside = found.keyspace().try_lock_beside(shard, std::iter::empty(), Duration::from_millis(1));
+    match beside.map_or_else(|| registry.script_gate.lock(found.keyspace(), shard, false), Ok) {
         Ok(mut locked) => work(&mut locked),
         Err(_) => {
             let again = Arc::clone(registry);

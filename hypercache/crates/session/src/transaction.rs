@@ -2,6 +2,7 @@
 
 use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Refused};
 use hypercache_command::Command;
+use hypercache_command::spec::{Flags, Run};
 use hypercache_resp::args::Span;
 use hypercache_resp::{Args, OwnedArgs};
 use hypercache_store::Selected;
@@ -27,6 +28,12 @@ impl Transaction {
     /// The memory needed to queue `args`, including the overhead of each argument.
     pub fn measure(args: Args<'_>) -> usize {
         args.bytes() + args.len() * size_of::<Span>()
+    }
+
+    /// Whether its commands need nothing of the connection, so that another thread can run them.
+    pub fn has_only_data(&self) -> bool {
+        let mut specs = self.queued.iter().map(|queued| queued.command.spec);
+        specs.all(|spec| matches!(spec.run, Run::Data(_)) && !spec.flags.has(Flags::WRAPPED))
     }
 
     /// The memory of the queue.

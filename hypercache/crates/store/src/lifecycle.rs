@@ -239,6 +239,7 @@ impl Registry {
                 match gate.lock(keyspace, shard, !held.is_empty()) {
                     Ok(locked) => held.push(locked),
                     Err(Denied::Busy(overdue)) => return Err(Refusal::Busy(overdue)),
+                    Err(Denied::Held) => unreachable!("no impatient command changes the stores"),
                     Err(Denied::GiveWay) => {
                         drop(held);
                         gate.wait();

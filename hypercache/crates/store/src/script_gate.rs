@@ -4,7 +4,11 @@
 //! it can announce that it needs a lock out of order (`escalate`). A thread that waits for a lock while holding others
 //! then releases them, and waits until the script has its lock. Once a script exceeds its time limit, waiting for a
 //! lock fails with `Denied::Busy`.
+//!
+//! A thread that serves many clients must not wait long for one of them. With `Impatience`, it gets `Denied::Held`.
 
+use std::cell::Cell;
+use std::marker::PhantomData;
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Release};
 use std::sync::atomic::{AtomicBool, AtomicU8};
@@ -14,6 +18,8 @@ use std::time::{Duration, Instant};
 
 use hypercache_data::keyspace::{Keyspace, LockedShard};
 use parking_lot::{Condvar, Mutex};
+
+use crate::Registry;
 
 /// How long a thread waits for a lock before it checks the script's state again.
 const SLICE: Duration = Duration::from_micros(500);
@@ -36,6 +42,41 @@ pub enum Denied {
     Busy(Overdue),
     /// A script needs a lock out of order. Release all locks, call `wait` and retry.
     GiveWay,
+    /// The caller has `Impatience`, and the lock is not about to be released.
+    Held,
+}
+
+thread_local! {
+    static IS_IMPATIENT: Cell<bool> = const { Cell::new(false) };
+    /// The address of the keyspace, and the shard, of the last `Denied::Held`.
+    static REFUSED: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
+}
+
+/// While it exists, this thread waits only briefly for a shard lock.
+pub struct Impatience {
+    was_impatient: bool,
+    stays_on_thread: PhantomData<*const ()>,
+}
+
+impl Impatience {
+    #[inline]
+    pub fn begin() -> Self {
+        Self { was_impatient: IS_IMPATIENT.replace(true), stays_on_thread: PhantomData }
+    }
+
+    /// The store and shard indexes of this thread's last `Denied::Held`. The store is 0 if it has been dropped.
+    pub fn refused(registry: &Registry) -> (usize, usize) {
+        let (address, shard) = REFUSED.get();
+        let store = registry.all().find(|store| std::ptr::from_ref(store.keyspace()).addr() == address);
+        store.map_or((0, 0), |store| (store.index(), shard))
+    }
+}
+
+impl Drop for Impatience {
+    #[inline]
+    fn drop(&mut self) {
+        IS_IMPATIENT.set(self.was_impatient);
+    }
 }
 
 #[derive(Default, derive_more::Debug)]
@@ -122,7 +163,8 @@ impl ScriptGate {
         shard: usize,
         holding: bool,
     ) -> Result<LockedShard<'a>, Denied> {
-        for _ in 0..SPINS {
+        let mut is_futile = keyspace.is_lent(shard) || keyspace.is_stuck(shard);
+        for _ in 0..if is_futile { 0 } else { SPINS } {
             std::hint::spin_loop();
             if let Some(locked) = keyspace.try_lock_for(shard, Duration::ZERO) {
                 return Ok(locked);
@@ -132,12 +174,17 @@ impl ScriptGate {
             if let Some(overdue) = self.overdue() {
                 return Err(Denied::Busy(overdue));
             }
+            if is_futile && IS_IMPATIENT.get() {
+                REFUSED.set((std::ptr::from_ref(keyspace).addr(), shard));
+                return Err(Denied::Held);
+            }
             if holding && self.escalating.load(Acquire) {
                 return Err(Denied::GiveWay);
             }
             if let Some(locked) = keyspace.try_lock_for(shard, SLICE) {
                 return Ok(locked);
             }
+            is_futile = true;
         }
     }
 

@@ -40,16 +40,22 @@ impl Dispatch {
         }
         let (eviction_effects, _reserved) = self.reserve_memory(&transaction, call, session)?;
         let registry = &self.engine.registry;
-        let mut runs_scripts = false;
-        for queued in &transaction.queued {
-            runs_scripts |= matches!(queued.command.spec.run, Run::Script(_));
-            if queued.command.spec.flags.has(Flags::SWAPS_STORES) {
-                self.admit_swap(queued).map_err(|refusal| refusal.aborting_transaction())?;
-            }
-        }
+        let runs_scripts = self.admit_queued(&transaction)?;
         // Take the script lock before any shard lock, in the same order as the script thread.
         let mut interpreters = runs_scripts.then(|| self.node.scripting.enter()).transpose()?;
-        let mut locks = self.lock_queued(session.store, &transaction, watched.as_ref())?;
+        let lock = || self.lock_queued(session.store, &transaction, watched.as_ref());
+        let places =
+            || Some(transaction::places(registry, session.store, &transaction.queued, watched.as_ref())?.0);
+        let begun = self.engine.lock_or_yield(session, lock, places).and_then(|mut locks| {
+            Ok((self.engine.begin_transaction_trial(call, &transaction, session, &mut locks)?, locks))
+        });
+        let (trial, mut locks) = match begun {
+            Err(error) if error.postponed().is_some() => {
+                (session.transaction, session.watched) = (Some(transaction), watched);
+                return Err(error);
+            }
+            begun => begun?,
+        };
         let lock_wait_ns = self.engine.note_lock_wait(&locks);
         let named = (&transaction.queued[..], watched.as_ref());
         if let Err(refusal) = self.engine.pin_transaction(session.store, named, &mut locks) {
@@ -67,10 +73,13 @@ impl Dispatch {
         let scripts = interpreters.as_deref_mut().map(|interpreters| (interpreters, used()));
         let mut done =
             Execution { effects: Effects { lock_wait_ns, ..eviction_effects }, ..Execution::default() };
+        self.engine.lend_to_transaction(call, &transaction, session, &mut locks);
         session.in_transaction = true;
         let outcome =
             self.run_queued((call, &transaction.queued), session, (&mut locks, scripts), &mut done, reply);
         session.in_transaction = false;
+        trial.into_iter().for_each(|trial| self.engine.end_trial(trial));
+        locks.take_back();
         // Release the locks before dropping the watches, which takes locks itself.
         self.engine.finish(locks, session);
         watched.into_iter().for_each(|watched| watched.committed(session.now()));
@@ -78,6 +87,18 @@ impl Dispatch {
         registry.script_gate.do_deferred();
         self.finish_flushes(session);
         outcome.map(|()| done)
+    }
+
+    /// Checks that each queued `SWAPDB` will succeed. Returns whether the transaction has scripts.
+    fn admit_queued(&self, transaction: &Transaction) -> Result<bool, ReplyError> {
+        let mut runs_scripts = false;
+        for queued in &transaction.queued {
+            runs_scripts |= matches!(queued.command.spec.run, Run::Script(_));
+            if queued.command.spec.flags.has(Flags::SWAPS_STORES) {
+                self.admit_swap(queued).map_err(|refusal| refusal.aborting_transaction())?;
+            }
+        }
+        Ok(runs_scripts)
     }
 
     /// Runs the queued commands, and adds their results to `done`.

@@ -1,16 +1,13 @@
 //! Runs scripts. Short scripts run on the client's I/O thread, and other scripts on the script thread, so that a long
 //! script does not stall unrelated clients.
 
-use std::io;
 use std::num::NonZeroU64;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use hypercache_base::memory_policy::{EVICTING_RESERVATION, SCRIPT_EVICTION};
 use hypercache_cluster_routing::scripts;
 use hypercache_command::context::{Effects, Locks, Place, Places};
-use hypercache_command::error::{Cause, NotRun};
+use hypercache_command::error::NotRun;
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::names::with_own_name;
 use hypercache_command::spec::{Flags, Run, ScriptCommand};
@@ -18,44 +15,22 @@ use hypercache_command::{Call, Execution, Flow, Outcome, ReplyError, error, prop
 use hypercache_command_engine::reserve::WriteSize;
 use hypercache_command_engine::{Engine, Reach, transaction};
 use hypercache_command_script as script;
-use hypercache_command_script::{Fault, Host, Interpreters, Rules, STACK_BYTES, Stage};
+use hypercache_command_script::{Fault, Host, Interpreters, Rules, Stage};
 use hypercache_diagnosis_workload::failures::{Class, Occurrence};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::log::DenialContext;
 use hypercache_security::acl::{Denial, access};
+use hypercache_session::Session;
 use hypercache_session::monitors::Origin;
-use hypercache_session::parked::{Answer, Parked, Waiting};
 use hypercache_session::timing::Stopwatch;
-use hypercache_session::{Session, Slot};
 use hypercache_store::Store;
 use hypercache_store::pause_points::Point;
 use hypercache_store::registry::{LimitKind, LimitReached};
-use hypercache_telemetry::nanoseconds;
 use parking_lot::MutexGuard;
 
 use crate::{Dispatch, read_only};
 
-/// A command for the script thread.
-pub struct Job {
-    command: ScriptCommand,
-    parked: Arc<Parked>,
-    session: Session,
-    reply: ReplyWriter,
-}
-
 impl Dispatch {
-    /// Starts the script thread. It exits when all senders are dropped.
-    pub fn start_scripts(mut self) -> io::Result<Self> {
-        let (sender, jobs) = mpsc::channel::<Job>();
-        let dispatch = self.clone();
-        std::thread::Builder::new()
-            .name("scripts".to_owned())
-            .stack_size(STACK_BYTES)
-            .spawn(move || jobs.into_iter().for_each(|job| dispatch.run_job(job)))?;
-        self.scripts = Some(sender);
-        Ok(self)
-    }
-
     /// Runs a scripting command on this thread if it is quick. Otherwise parks the client and sends the command to the
     /// script thread.
     #[inline(never)]
@@ -76,23 +51,9 @@ impl Dispatch {
         self.engine.admit_script_arguments(call.args)?;
         // `SCRIPT SHOW` over HTTP must not block the HTTP thread behind a running script.
         let parks = session.may_wait() || command == ScriptCommand::ScriptShow;
-        let thread = self.scripts.as_ref().filter(|_| parks);
-        if let Some(thread) = thread {
-            if let Some(outcome) = self.try_script(command, call, session, reply) {
-                return outcome;
-            }
-            let parked = Arc::new(Parked::new(call, None));
-            let job = Job {
-                command,
-                parked: Arc::clone(&parked),
-                session: session.for_script(),
-                reply: reply.part(),
-            };
-            thread
-                .send(job)
-                .map_err(|_| ReplyError::err("the script thread has stopped").caused_by(Cause::Server))?;
-            session.park(Waiting::new(parked, None, Slot::EMPTY));
-            return Ok(Execution { flow: Flow::Wait, ..Execution::default() });
+        if parks && self.workers.is_some() {
+            let outcome = self.try_script(command, call, session, reply);
+            return outcome.unwrap_or_else(|| self.hand_over(call, session, reply));
         }
         let mut script_session = session.for_script();
         let outcome = self.run_in_turn(command, call, &mut script_session, reply);
@@ -119,6 +80,7 @@ impl Dispatch {
         }
         let interpreters = self.node.scripting.try_enter()?;
         let mut script_session = session.for_script();
+        script_session.thread = session.thread;
         let outcome =
             self.run_script(interpreters, command, call, (&mut script_session, Some(script::LONG)), reply);
         if let Ok(Execution { flow: Flow::Hold, .. }) = outcome {
@@ -128,21 +90,8 @@ impl Dispatch {
         Some(outcome)
     }
 
-    fn run_job(&self, job: Job) {
-        let Job { command, parked, mut session, mut reply } = job;
-        let (began, costs) = (Instant::now(), &self.node.profiler.costs);
-        costs.begin_script(&session.client, &parked);
-        let run = || self.run_in_turn(command, &parked.call(), &mut session, &mut reply);
-        // The panic hook logs a panic, and the thread continues with the next job.
-        let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(PANICKED));
-        let took = began.elapsed();
-        costs.end_script(&parked.call(), &session, nanoseconds(took));
-        let due = session.take_pending_commit().unwrap_or_default();
-        parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
-    }
-
     /// Waits for any running script, then runs the command.
-    fn run_in_turn(
+    pub(super) fn run_in_turn(
         &self,
         command: ScriptCommand,
         call: &Call<'_>,
@@ -172,7 +121,7 @@ impl Dispatch {
             (Locks::none(&self.engine.registry), &mut Some(Places::new())),
             reply,
         );
-        if outcome.as_ref().is_err_and(|error| error.not_run().is_some()) {
+        if outcome.as_ref().is_err_and(|error| error.not_run().is_some() || error.postponed().is_some()) {
             self.engine.finish_refused(locks, session);
         } else {
             self.engine.finish(locks, session);
@@ -325,7 +274,9 @@ impl Stage for ScriptHost<'_, '_, '_> {
                 // A leadership transfer waits only for a script that holds a lock.
                 places.extend(transaction::unsharded_place(registry, self.session.store));
             }
-            let locks = engine.lock(places, !rules.read_only)?;
+            // A script may access any key of its shards, so it cannot run beside a loan.
+            let locks =
+                engine.lock_or_yield(self.session, || engine.lock(places, !rules.read_only), || None)?;
             self.effects.lock_wait_ns += locks.waited_ns;
             let now = registry.epoch();
             if now == epoch {
@@ -610,10 +561,6 @@ fn note_place(places: &mut Places, place: Place) {
 const NOT_LOCAL: ReplyError = ReplyError::err(
     "function libraries are cluster state and cannot be changed in a transaction or on one node",
 );
-
-const PANICKED: ReplyError =
-    ReplyError::err("the script was aborted by an internal error; see the server log")
-        .caused_by(Cause::Server);
 
 const FULL: ReplyError = ReplyError::new(
     "OOM",

@@ -166,7 +166,7 @@ impl Recorder<'_> {
     }
 
     /// Reports the deferred commands. If their replies were delayed, their latency ends now.
-    pub(super) fn settle(self, session: &mut Session) {
+    pub fn settle(self, session: &mut Session) {
         let Some(mut deferred) = session.deferred.take() else { return };
         let released = deferred.is_delayed.then(Instant::now);
         let executions = deferred.commands.iter().filter(|(it, _)| it.stage != Stage::InTransaction);

@@ -115,9 +115,7 @@ impl Costs {
         let (cpu_ns, bytes) = match measured.execution_ns {
             _ if is_exec(call) => (0, 0),
             ns @ ..EXPENSIVE_NS => (ns, bytes),
-            ns if session.in_transaction => {
-                (ns.min(nanoseconds(thread_time().saturating_sub(CPU_MARK.get().1))), bytes)
-            }
+            ns if session.in_transaction => (ns.min(cpu_ns_at_most()), bytes),
             // `judge` has already counted the CPU time of an expensive command.
             _ => (0, bytes),
         };
@@ -177,15 +175,19 @@ impl Costs {
         }
     }
 
-    /// Call it on the script thread before it runs a command.
-    pub fn begin_script(&self, client: &Arc<Client>, parked: &Arc<Parked>) {
-        *self.script.lock() = Some((Arc::clone(client), Arc::clone(parked), Instant::now()));
+    /// Call it on the script thread or a worker before it runs a command.
+    pub fn begin_job(&self, client: &Arc<Client>, parked: &Arc<Parked>) {
+        if matches!(parked.command.spec.run, Run::Script(_)) {
+            *self.script.lock() = Some((Arc::clone(client), Arc::clone(parked), Instant::now()));
+        }
         cpu_ns_since_mark(0);
     }
 
-    /// As `judge`, after `begin_script`.
-    pub fn end_script(&self, call: &Call<'_>, session: &Session, ns: u64) {
-        *self.script.lock() = None;
+    /// As `judge`, after `begin_job`.
+    pub fn end_job(&self, call: &Call<'_>, session: &Session, ns: u64) {
+        if matches!(call.command.spec.run, Run::Script(_)) {
+            *self.script.lock() = None;
+        }
         if ns >= EXPENSIVE_NS {
             self.judge(call, session, ns);
         }
@@ -264,6 +266,11 @@ pub fn script_name(command: &Command, args: Args<'_>) -> Option<String> {
 
 fn is_exec(call: &Call<'_>) -> bool {
     matches!(call.command.spec.run, Run::Session(SessionCommand::Exec))
+}
+
+/// An upper bound of the CPU time of the command that this thread is running.
+pub(crate) fn cpu_ns_at_most() -> u64 {
+    nanoseconds(thread_time().saturating_sub(CPU_MARK.get().1))
 }
 
 /// The thread's CPU time since the last call. Reading the CPU time is a system call, so not every command does it.

@@ -4,6 +4,8 @@ use std::ops::{Deref, DerefMut};
 
 use hypercache_data::keyspace::entry::UnixMillis;
 
+use hypercache_data::keyspace::loan::Loan;
+
 use crate::context::locks::Lock;
 
 #[derive(Default)]
@@ -13,6 +15,8 @@ pub(super) enum Held<'a> {
     One(Lock<'a>),
     /// Any number of locks, and the time that all their shards are known to have, or 0.
     List(Vec<Lock<'a>>, UnixMillis),
+    /// The locks of an annex's shards, which are dropped first, and the loans that they hold.
+    Lent(Box<(Vec<Lock<'a>>, Vec<Loan<'a>>)>),
 }
 
 impl<'a> Held<'a> {
@@ -29,14 +33,11 @@ impl<'a> Held<'a> {
     }
 
     pub(super) fn insert(&mut self, at: usize, lock: Lock<'a>) {
-        let mut locks = match std::mem::take(self) {
-            Self::None => {
-                *self = Self::One(lock);
-                return;
-            }
-            Self::One(only) => vec![only],
-            Self::List(locks, _) => locks,
-        };
+        if matches!(self, Self::None) {
+            *self = Self::One(lock);
+            return;
+        }
+        let mut locks = std::mem::take(self).into_list();
         locks.insert(at, lock);
         *self = Self::List(locks, 0);
     }
@@ -46,6 +47,15 @@ impl<'a> Held<'a> {
         self.iter_mut().for_each(|lock| lock.data.set_time(now));
         if let Self::List(_, time) = self {
             *time = now;
+        }
+    }
+
+    pub(super) fn into_list(self) -> Vec<Lock<'a>> {
+        match self {
+            Self::None => Vec::new(),
+            Self::One(only) => vec![only],
+            Self::List(locks, _) => locks,
+            Self::Lent(_) => unreachable!("a command with a loan adds no locks"),
         }
     }
 
@@ -63,6 +73,7 @@ impl<'a> Deref for Held<'a> {
             Self::None => &[],
             Self::One(only) => std::slice::from_ref(only),
             Self::List(locks, _) => locks,
+            Self::Lent(lent) => &lent.0,
         }
     }
 }
@@ -74,6 +85,7 @@ impl DerefMut for Held<'_> {
             Self::None => &mut [],
             Self::One(only) => std::slice::from_mut(only),
             Self::List(locks, _) => locks,
+            Self::Lent(lent) => &mut lent.0,
         }
     }
 }

@@ -13,12 +13,15 @@ use hypercache_store::script_gate::Denied;
 use hypercache_store::{Registry, Store};
 use smallvec::SmallVec;
 
-use crate::ReplyError;
 use crate::context::expansion::Expansion;
 use crate::context::held::Held;
 use crate::context::lead::{Lead, led};
 use crate::context::pending_writes::PendingWrites;
 use crate::context::{ahead, recorded};
+use crate::{ReplyError, error};
+
+/// How often a command releases its locks to wait for a long command, before it keeps them so as not to starve.
+const RETREATS_MAX: u32 = 3;
 
 /// A set of shard locks, sorted by store and shard. `Context::try_empty` must check every field that needs to be
 /// dropped.
@@ -89,7 +92,7 @@ pub struct Lock<'a> {
 
 impl<'a> Lock<'a> {
     #[inline]
-    fn new(store: usize, shard: usize, data: LockedShard<'a>) -> Self {
+    pub(super) fn new(store: usize, shard: usize, data: LockedShard<'a>) -> Self {
         debug_assert!(u32::try_from(store.max(shard)).is_ok(), "both are limited by the configuration");
         Self { place: (store as u32, shard as u32), data }
     }
@@ -475,20 +478,28 @@ fn shards_of(
 }
 
 /// Locks shards that are given in ascending order, and returns the wait time. If a script needs one of the shards out
-/// of order, this function releases all its locks and starts again.
+/// of order, or a long command has one, this function releases all its locks and starts again.
 fn lock_in_order<'a>(
     registry: &'a Registry,
     wanted: impl Iterator<Item = (usize, usize)> + Clone,
 ) -> Result<(Held<'a>, u64), ReplyError> {
     let gate = &registry.script_gate;
-    let mut waited = Duration::ZERO;
+    let (mut waited, mut retreats) = (Duration::ZERO, 0);
     'again: loop {
         let mut held = Held::with_capacity(wanted.size_hint().0);
         for (store, shard) in wanted.clone() {
-            let Some(found) = registry.get(store) else { continue };
-            match gate.lock_timed(found.keyspace(), shard, !held.is_empty(), &mut waited) {
+            let Some(keyspace) = registry.get(store).map(Store::keyspace) else { continue };
+            let is_long = keyspace.is_lent(shard) || keyspace.is_stuck(shard);
+            let retreats_now = is_long && retreats < RETREATS_MAX && !held.is_empty();
+            if retreats_now {
+                retreats += 1;
+                held.clear();
+            }
+            match gate.lock_timed(keyspace, shard, !held.is_empty(), &mut waited) {
+                Ok(_) if retreats_now => continue 'again,
                 Ok(data) => held.push(Lock::new(store, shard, data)),
                 Err(Denied::Busy(overdue)) => return Err(ReplyError::busy(overdue)),
+                Err(Denied::Held) => return Err(error::LOCKED),
                 Err(Denied::GiveWay) => {
                     drop(held);
                     gate.wait();

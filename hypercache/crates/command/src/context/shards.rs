@@ -89,6 +89,7 @@ impl<'a> Context<'a> {
         let locked = self.registry.script_gate.lock(store.keyspace(), shard, false);
         locked.map_err(|denied| match denied {
             Denied::Busy(overdue) => ReplyError::busy(overdue),
+            Denied::Held => error::LOCKED,
             Denied::GiveWay => unreachable!("only who holds locks has to give way"),
         })
     }

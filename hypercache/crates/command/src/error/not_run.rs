@@ -37,12 +37,22 @@ impl NotRun {
     }
 }
 
+/// Why a command has not run on a thread that serves other clients too. It runs later, and its client gets no error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Postponed {
+    /// It may take long.
+    Long,
+    /// It would have to wait long for a lock.
+    Locked,
+}
+
 /// What an error means for another attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The error is the command's result.
     Final,
     NotRun(NotRun),
+    Postponed(Postponed),
     /// The command may or may not have run, or its write may be lost.
     Unknown,
 }

@@ -16,7 +16,7 @@ use crate::{Command, Context, Outcome, ReplyError, error, propagate};
 /// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("COPY", -3, Group::Generic, copy)
-        .with(Flags::DENYOOM.and(Flags::NEW_TARGET))
+        .with(Flags::DENYOOM.and(Flags::NEW_TARGET).and(Flags::WALKS))
         .with(Flags::NAMES_DATABASE)
         .keys(Keys::TWO)
         .other_store(copy_store)

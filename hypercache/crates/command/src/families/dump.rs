@@ -13,14 +13,14 @@ use crate::{Context, Outcome, ReplyError, error, propagate};
 
 /// The command table entries.
 pub const COMMANDS: &[Spec] = &[
-    Spec::read("DUMP", 2, Group::Generic, dump).tips(&[Tip::Nondeterministic]).doc(
+    Spec::read("DUMP", 2, Group::Generic, dump).with(Flags::WALKS).tips(&[Tip::Nondeterministic]).doc(
         "2.6.0",
         "Returns a serialized representation of the value stored at a key, in the Redis format.",
         "key",
         "O(N) where N is the size of the value",
     ),
     Spec::write("RESTORE", -4, Group::Generic, restore)
-        .with(Flags::DENYOOM.and(Flags::RELOADS).and(Flags::BUILDS_VALUE))
+        .with(Flags::DENYOOM.and(Flags::RELOADS).and(Flags::BUILDS_VALUE).and(Flags::WALKS))
         .dangerous()
         .access(Access::OVERWRITE)
         .propagate(propagate::restored)

@@ -5,6 +5,7 @@ use hypercache_data::keyspace::table::POSITION_MAX;
 use hypercache_data::value::glob;
 use hypercache_resp::{Args, Cursor, ReplyWriter};
 
+use crate::context::Listing;
 use crate::families::element_scan::{ScanOptions, parse_cursor};
 use crate::spec::{Flags, Group, Keys, Merge, Route, Spec, Tip};
 use crate::{Context, Outcome};
@@ -21,7 +22,7 @@ pub const COMMANDS: &[Spec] = &[
             "1.0.0",
             "Returns all key names that match a pattern.",
             "pattern",
-            "O(N) where N is the number of keys in the store; locks are released between batches",
+            "O(N) where N is the number of keys in the store",
         ),
     Spec::read("RANDOMKEY", 1, Group::Generic, randomkey)
         .keys(Keys::None)
@@ -40,26 +41,40 @@ pub const COMMANDS: &[Spec] = &[
         ),
 ];
 
-/// The number of keys that `KEYS` reads before it releases the shard lock.
-const KEYS_STEP: usize = 1000;
 /// The most expired keys that one `SCAN` removes. The rest are left to the expiry sweep.
 const EXPIRED_MAX: usize = 1000;
 /// The number of samples that `RANDOMKEY` tries before it scans for a live key.
 const RANDOM_TRIES: usize = 100;
 
-fn keys(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (now, pattern) = (cx.now(), &args[1]);
-    let (mut found, mut count, mut at) = (reply.part(), 0, Some(0));
-    while let Some(from) = at {
-        at = cx.scan(from, KEYS_STEP, |entry| {
-            if !entry.expired(now) && glob::matches(pattern, entry.key()) {
-                found.bulk(entry.key());
-                count += 1;
-            }
-        })?;
+/// The keys that match a pattern, as bulk strings.
+struct Matches<'a> {
+    pattern: &'a [u8],
+    found: ReplyWriter,
+    count: usize,
+}
+
+impl Listing for Matches<'_> {
+    #[inline]
+    fn matches(&self, key: &[u8]) -> bool {
+        glob::matches(self.pattern, key)
     }
-    reply.array(count);
-    reply.append(&found);
+
+    #[inline]
+    fn add(&mut self, key: &[u8]) {
+        self.found.bulk(key);
+        self.count += 1;
+    }
+
+    fn retain(&mut self, keeps: impl Fn(&[u8]) -> bool) {
+        self.count -= self.found.retain_bulks(keeps);
+    }
+}
+
+fn keys(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let mut matches = Matches { pattern: &args[1], found: reply.part(), count: 0 };
+    cx.list_keys(&mut matches)?;
+    reply.array(matches.count);
+    reply.append(&matches.found);
     Ok(())
 }
 

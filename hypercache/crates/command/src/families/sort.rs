@@ -20,7 +20,7 @@ use crate::{Context, Outcome, ReplyError, error};
 /// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("SORT", -2, Group::Generic, sort)
-        .with(Flags::DENYOOM.and(Flags::BUILDS_VALUE))
+        .with(Flags::DENYOOM.and(Flags::BUILDS_VALUE).and(Flags::WALKS))
         .keys(Keys::Sorted { stores: true })
         .undeclared_keys(names_other_keys)
         .without_group_category().category("set")
@@ -34,6 +34,7 @@ pub const COMMANDS: &[Spec] = &[
             TIME,
         ),
     Spec::read("SORT_RO", -2, Group::Generic, sort_ro)
+        .with(Flags::WALKS)
         .keys(Keys::Sorted { stores: false })
         .undeclared_keys(names_other_keys)
         .without_group_category().category("set")

@@ -25,7 +25,7 @@ pub const COMMANDS: &[Spec] = &[
         "key start end",
         "O(N) where N is the length of the returned string",
     ),
-    Spec::read("LCS", -3, Group::String, longest_common).keys(Keys::TWO).on_replicas().doc(
+    Spec::read("LCS", -3, Group::String, longest_common).with(Flags::WALKS).keys(Keys::TWO).on_replicas().doc(
         "7.0.0",
         "Finds the longest common substring of two strings.",
         "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",

@@ -133,6 +133,8 @@ impl Flags {
     /// No client rule refuses or delays the command, because a connection, replication or the operator depends on the
     /// command. Subcommands inherit this flag.
     pub const NO_RULES: Self = Self(1 << 52);
+    /// A string or generic command that walks its values, unlike the others in these groups.
+    pub const WALKS: Self = Self(1 << 63);
 
     /// These flags without those in `other`.
     pub const fn without(self, other: Self) -> Self {

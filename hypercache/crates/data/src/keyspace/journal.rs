@@ -256,6 +256,12 @@ impl Journal {
         }
     }
 
+    /// Adds the events of `later`.
+    pub fn append(&mut self, later: &Self) {
+        let events: Vec<_> = later.ring.events(|_| true).collect();
+        events.into_iter().rev().for_each(|event| self.ring.add(event));
+    }
+
     /// Drops all events.
     pub fn clear(&mut self) {
         *self = Self::new(self.ring.events_max);

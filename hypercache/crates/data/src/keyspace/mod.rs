@@ -17,6 +17,7 @@ pub mod journal;
 pub mod key;
 pub mod key_stats;
 pub mod lag;
+pub mod loan;
 mod locked;
 pub mod miss_ratio;
 mod partitions;
@@ -39,7 +40,7 @@ use std::time::Duration;
 
 pub use hypercache_resp::slot;
 pub use locked::{HeldShards, LockedShard};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 pub use partitions::ShardLocked;
 
 use crate::keyspace::filter::stats::Published;
@@ -97,8 +98,12 @@ struct Total {
 #[derive(Debug)]
 #[repr(C, align(128))]
 struct Slot {
+    /// See `loan`. It changes only under the lock.
+    is_lent: AtomicBool,
+    is_stuck: AtomicBool,
     shard: Mutex<Shard>,
     sizes: Sizes,
+    repaid: Condvar,
 }
 
 /// A shard's sizes as of its last unlock. Readable without the lock.
@@ -161,7 +166,8 @@ impl Keyspace {
             let shard = Shard::new(setup, shard_bits);
             let sizes = Sizes { compression: compression::Published::of_shard(index), ..Sizes::default() };
             shard.publish_filter(&sizes.filter);
-            Slot { shard: Mutex::new(shard), sizes }
+            let (is_lent, is_stuck) = Default::default();
+            Slot { is_lent, is_stuck, shard: Mutex::new(shard), sizes, repaid: Condvar::new() }
         };
         Self {
             seed: setup.seed,
@@ -281,7 +287,9 @@ impl Keyspace {
     /// Locks one shard.
     pub fn lock(&self, shard: usize) -> LockedShard<'_> {
         let slot = &self.shards[shard];
-        LockedShard::new(slot.shard.lock(), &slot.sizes, self)
+        let mut locked = slot.shard.lock();
+        slot.repaid.wait_while(&mut locked, |_| slot.is_lent.load(Relaxed));
+        LockedShard::new(locked, &slot.sizes, self)
     }
 
     /// A shard's table overhead in bytes.
@@ -304,8 +312,12 @@ impl Keyspace {
     #[inline(always)]
     pub fn try_lock_for(&self, shard: usize, timeout: Duration) -> Option<LockedShard<'_>> {
         let slot = &self.shards[shard];
-        let locked = if timeout.is_zero() { slot.shard.try_lock() } else { slot.shard.try_lock_for(timeout) };
-        locked.map(|shard| LockedShard::new(shard, &slot.sizes, self))
+        let mut locked =
+            if timeout.is_zero() { slot.shard.try_lock() } else { slot.shard.try_lock_for(timeout) }?;
+        if slot.is_lent.load(Relaxed) && (timeout.is_zero() || !slot.await_repayment(&mut locked, timeout)) {
+            return None;
+        }
+        Some(LockedShard::new(locked, &slot.sizes, self))
     }
 
     /// Prefetches a shard's lock and the first fields that a lookup reads.

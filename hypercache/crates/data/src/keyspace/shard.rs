@@ -7,6 +7,7 @@ pub(super) mod compressing;
 mod evict;
 pub mod filtering;
 mod freezing;
+pub(super) mod lending;
 mod noted;
 pub mod protection;
 pub mod relocating;
@@ -154,6 +155,8 @@ pub struct Shard {
     frozen: Vec<freezing::FrozenKey>,
     key_stats: KeyStats,
     shapes: Shapes,
+    /// The sorted hashes of the keys on loan.
+    lent: Vec<u64>,
 }
 
 impl Shard {
@@ -182,6 +185,7 @@ impl Shard {
             frozen: Vec::new(),
             key_stats: KeyStats::new(),
             shapes: Shapes::default(),
+            lent: Vec::new(),
         }
     }
 

@@ -292,6 +292,7 @@ impl Table {
         loop {
             let segment = &self.segments[self.segment_of(hash)];
             let room = count.saturating_sub(seen).max(1);
+            segment.entries.iter().for_each(Entry::prefetch);
             // Hashes are needed only where a part of a segment is wanted.
             if (seen > 0 || from == 0) && segment.entries.len() <= room {
                 segment.entries.iter().for_each(&mut visit);

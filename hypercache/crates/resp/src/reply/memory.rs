@@ -116,7 +116,12 @@ impl ReplyWriter {
     /// An empty writer, with the same memory limits, for output that is appended to this one later.
     #[must_use]
     pub fn part(&self) -> Self {
-        let mut part = Self { guarded: self.guarded, cut: self.cut, ..Self::new(self.protocol) };
+        let mut part = Self {
+            guarded: self.guarded,
+            cut: self.cut,
+            bytes_max: self.bytes_max,
+            ..Self::new(self.protocol)
+        };
         if let Some(allowance) = &self.allowance {
             part.expect_copies(allowance.copies);
             part.forward_after(allowance.preceding + self.written.own.len(), allowance.receiver_bytes);

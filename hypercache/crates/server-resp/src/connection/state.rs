@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hypercache_diagnosis_workload::failures::LOSSES;
 use hypercache_resp::request::Parser;
-use hypercache_session::session::{Frontend, Port};
+use hypercache_session::session::{Frontend, Port, Thread};
 use hypercache_session::{Registration, Session};
 use hypercache_telemetry::events::connection::{ClientDisconnected, ConnectionClosed, ConnectionOpened};
 use hypercache_telemetry::{Event, Telemetry, nanoseconds};
@@ -39,7 +39,7 @@ impl ConnectionState {
         ConnectionOpened { protocol: "resp", client: client.address, client_id: client.id }.emit();
         let mut session =
             Session::new(client, Frontend::Resp, shared.node.authenticator.anonymous(), rand::random());
-        session.port = port;
+        (session.port, session.thread) = (port, Thread::Shared);
         session.defers = shared.node.durability.can_delay();
         let deferred_batches = if session.defers { FIRST_DEFERRED_BATCHES } else { 0 };
         let closing =

@@ -30,10 +30,11 @@ const POSTPONED_BYTES_MAX: usize = 64 << 10;
 const DELAYED_BYTES_MAX: usize = 16 << 10;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Whether the parked command is a script call that has not failed.
+    /// Whether the parked command is a script call, or runs on a worker, and has not failed.
     pub(super) fn awaits_script(&self) -> bool {
         let runs_script = |parked: &Parked| {
-            matches!(parked.call().command.spec.run, Run::Script(command) if command.is_call())
+            (parked.is_running
+                || matches!(parked.command.spec.run, Run::Script(command) if command.is_call()))
                 && parked.error().is_none()
         };
         self.session.waiting().is_some_and(|waiting| runs_script(&waiting.parked))

@@ -21,7 +21,9 @@ use hypercache_command_engine::{Completion, gate};
 use hypercache_config::database;
 use hypercache_resp::request::{Limits, Parser};
 use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::hold::Hold;
 use hypercache_session::identity::Identity;
+use hypercache_session::session::Thread;
 use hypercache_session::timing::BatchTimer;
 use hypercache_session::{Client, Session, pause};
 use hypercache_store::Store;
@@ -234,6 +236,7 @@ impl ForwardHandler {
         let user = primary.or_else(|| (self.dependencies.identify)(&head.user, head.unrestricted));
         let mut session = Session::new(client, head.frontend, user, rand::random());
         session.set_protocol(head.protocol);
+        session.thread = Thread::Shared;
         (session.for_peer, session.defers, session.link) = (true, true, head.link);
         session
     }
@@ -285,9 +288,10 @@ impl ForwardHandler {
         }
         let call = Call { command, args, received, position };
         reply.set_protocol(session.protocol());
-        let mut result = gate::shape(command, args).map(|()| Execution::default());
-        if result.is_ok() {
-            result = self.dependencies.executor.execute(&call, session, reply);
+        let executor = &self.dependencies.executor;
+        let mut result = gate::shape(command, args).and_then(|()| executor.execute(&call, session, reply));
+        if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
+            result = Box::pin(self.await_locks(&call, session, reply)).await;
         }
         answer.command.execution_ns = session.timer.total_ns();
         let not_run = match &result {
@@ -313,6 +317,25 @@ impl ForwardHandler {
             answer.command.cause = error.declared_cause();
         }
         None
+    }
+
+    /// Repeats a held command for as long as it waits for a lock. That is quicker than returning it to its sender.
+    async fn await_locks(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let mut result = Ok(Execution { flow: Flow::Hold, ..Execution::default() });
+        while let Ok(Execution { flow: Flow::Hold, .. }) = result
+            && let Some(hold) = session.hold.as_mut().filter(|hold| hold.database == Hold::LOCK)
+        {
+            hold.released().await;
+            session.timer.resume();
+            result = self.dependencies.executor.execute(call, session, reply);
+        }
+        session.hold = None;
+        result
     }
 
     /// Completes when a request must stop waiting: its sender has recalled it or gone, or this node stops.
@@ -342,6 +365,9 @@ impl ForwardHandler {
         waiting.over().await;
         let (result, took) = session.take_answer(&waiting.parked, reply);
         answer.command.execution_ns = nanoseconds(took);
+        if let Some(worker) = waiting.parked.remote.get() {
+            session.defer().nested.extend(worker.nested.iter().map(|(_, nested)| nested.clone()));
+        }
         if blocks_on_request(call) {
             answer.batch.blocked_ns += nanoseconds(call.received.elapsed().saturating_sub(took));
         }

@@ -1,11 +1,11 @@
-//! Tracks which keys of a shard change, for a copy to another store and for search indexes.
+//! Tracks which keys of a shard change, for a copy to another store, a search index, a listing or a loan.
 //!
-//! A flush ends every tracker. A swap moves a copy's tracker with the keys, and ends those of indexes.
+//! A flush ends every tracker. A swap moves a copy's tracker with the keys, and ends those of indexes and listings.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::shard::Shard;
@@ -21,6 +21,8 @@ type Keys = Vec<Box<[u8]>>;
 pub struct TrackerId(u64);
 
 impl TrackerId {
+    pub(super) const LOAN: Self = Self(u64::MAX);
+
     pub fn unique() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         Self(NEXT.fetch_add(1, Relaxed))
@@ -48,6 +50,8 @@ pub(super) struct Tracker {
     /// The changed keys that have not been taken yet, by hash.
     pending: BTreeMap<u64, Keys>,
     index: Option<IndexShare>,
+    /// The owner of a listing's tracker.
+    owner: Option<Weak<()>>,
 }
 
 /// A shard's share of an index's memory. It changes as soon as a key comes or goes, before the index does, so that
@@ -61,6 +65,10 @@ struct IndexShare {
 }
 
 impl Tracker {
+    fn is_of_copy(&self) -> bool {
+        self.index.is_none() && self.owner.is_none()
+    }
+
     fn add(&mut self, hash: u64, key: &[u8]) {
         if self.index.as_ref().is_some_and(|index| !index.keys.covers(key)) {
             return;
@@ -80,17 +88,28 @@ impl Tracker {
 }
 
 impl Shard {
-    /// Starts tracking all keys under this id, in place of any earlier tracker of all keys.
+    /// Starts tracking all keys under this id, in place of any earlier tracker of a copy.
     pub fn track_changes(&mut self, id: TrackerId) {
-        self.trackers.retain(|tracker| tracker.index.is_some());
-        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: None });
+        self.trackers.retain(|tracker| !tracker.is_of_copy());
+        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: None, owner: None });
+    }
+
+    /// Starts tracking all keys under this id, until `owner` is dropped at the latest.
+    pub fn track_listing(&mut self, id: TrackerId, owner: &Arc<()>) {
+        self.drop_abandoned_trackers();
+        let owner = Some(Arc::downgrade(owner));
+        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: None, owner });
+    }
+
+    fn drop_abandoned_trackers(&mut self) {
+        self.trackers.retain(|tracker| tracker.owner.as_ref().is_none_or(|owner| owner.strong_count() > 0));
     }
 
     /// Starts tracking the keys under the prefixes of an index.
     pub fn track_index(&mut self, id: TrackerId, keys: &Arc<Indexed>) {
         let index = IndexShare { keys: Arc::clone(keys), documents: 0, document_bytes: 0, pending_bytes: 0 };
         self.stop_tracking(id);
-        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: Some(index) });
+        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: Some(index), owner: None });
     }
 
     /// Whether the tracker with this id has seen every change since it started.
@@ -150,6 +169,7 @@ impl Shard {
     /// Notes that an entry with this hash is about to change.
     #[cold]
     pub(super) fn track(&mut self, hash: u64) {
+        self.drop_abandoned_trackers();
         let trackers = &mut self.trackers;
         self.table.visit_hash(hash, |entry| trackers.iter_mut().for_each(|it| it.add(hash, entry.key())));
     }
@@ -173,6 +193,6 @@ impl Shard {
     }
 
     pub(super) fn stop_tracking_indexes(&mut self) {
-        self.trackers.retain(|tracker| tracker.index.is_none());
+        self.trackers.retain(Tracker::is_of_copy);
     }
 }

@@ -1,0 +1,78 @@
+//! Lets a connection wait for a shard without holding up the other connections of its thread.
+
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use hypercache_command::ReplyError;
+use hypercache_command::context::{Locks, Places};
+use hypercache_command::error::Postponed;
+use hypercache_session::Session;
+use hypercache_session::hold::Hold;
+use hypercache_session::session::Thread;
+use hypercache_store::script_gate::Impatience;
+use hypercache_telemetry::nanoseconds;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::Engine;
+
+/// The hold that the waiters of each shard share, by store and shard index.
+pub(super) type LockWaits = Arc<Mutex<HashMap<(usize, usize), Hold>>>;
+
+/// Makes the locks fail with `error::LOCKED` instead of waiting long, if the session shares its thread.
+#[inline]
+pub fn impatience(session: &Session) -> Option<Impatience> {
+    matches!(session.thread, Thread::Shared).then(Impatience::begin)
+}
+
+impl Engine {
+    /// Calls `lock` with `impatience`. `places` returns all keys of the command, if they are known, so that the command
+    /// need not wait for a long command on other keys.
+    #[inline]
+    pub fn lock_or_yield<'a>(
+        &'a self,
+        session: &Session,
+        lock: impl FnOnce() -> Result<Locks<'a>, ReplyError>,
+        places: impl FnOnce() -> Option<Places>,
+    ) -> Result<Locks<'a>, ReplyError> {
+        let _impatience = impatience(session);
+        lock().or_else(|error| {
+            let epoch = self.registry.epoch();
+            let places = (error.postponed() == Some(Postponed::Locked)).then(places).flatten();
+            let locks = places.and_then(|places| Locks::beside_loans(&self.registry, places));
+            locks.filter(|_| self.registry.epoch() == epoch).ok_or(error)
+        })
+    }
+
+    /// A hold that ends when the shard that has just caused `error::LOCKED` on this thread is released, or when a script
+    /// becomes overdue. One thread per shard queues for the lock on behalf of all waiters.
+    #[cold]
+    pub fn hold_for_lock(&self) -> Hold {
+        let place @ (store, shard) = Impatience::refused(&self.registry);
+        let mut waits = self.lock_waits.lock();
+        let hold = waits.entry(place).or_insert_with(|| {
+            let (released, progress) = watch::channel(None);
+            let (registry, waits) = (Arc::clone(&self.registry), Arc::clone(&self.lock_waits));
+            let telemetry = self.telemetry.clone();
+            let began = std::time::Instant::now();
+            let watch = move || {
+                if let Some(keyspace) = registry.slot(store).map(|store| store.keyspace()) {
+                    keyspace.set_stuck(shard, true);
+                    drop(registry.script_gate.lock(keyspace, shard, false));
+                    keyspace.set_stuck(shard, false);
+                }
+                waits.lock().remove(&place);
+                released.send_replace(Some(Ok(())));
+            };
+            let watched = tokio::task::spawn_blocking(watch);
+            // Each thread has meters of its own, so the temporary thread records nothing.
+            tokio::spawn(async move {
+                if watched.await.is_ok() {
+                    telemetry.meters().lock_waited(nanoseconds(began.elapsed()));
+                }
+            });
+            Hold { database: Hold::LOCK, progress }
+        });
+        hold.clone()
+    }
+}
