@@ -1,6 +1,8 @@
 //! Multi-key requests: `POST /api/cache/batch/get` and `/api/cache/batch/put`.
 
 use axum::Json;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -9,7 +11,6 @@ use crate::body::JsonBody;
 use crate::context::{Context, StoreQuery, check_name};
 use crate::item::{ValueItem, check_count};
 use crate::problem::Problem;
-use crate::run::Runner;
 use crate::ttl::Ttl;
 use crate::{strings, value};
 
@@ -82,17 +83,17 @@ pub async fn get(context: Context<StoreQuery>, body: JsonBody<GetBody>) -> Resul
     let GetBody { keys } = body.parse().await?;
     check(keys.iter().map(String::as_str))?;
     let mut runner = context.runner(context.store(query.store.as_deref())?);
-    let mut items = Vec::with_capacity(keys.len());
-    for key in keys {
-        items.push(found(&mut runner, key).await?);
-    }
+    runner.require_named("GET")?;
+    let read = |at: usize| OwnedArgs::new(["GETPTTL", &keys[at]]);
+    let replies = runner.run_batch((0..keys.len()).map(read), |problem| problem.code != "WRONGTYPE").await;
+    let items = keys.into_iter().zip(replies).map(found).collect::<Result<Vec<_>, _>>()?;
     let hits = items.iter().filter(|item| item.found).count();
     Ok(Json(BatchFound { misses: items.len() - hits, hits, items }))
 }
 
 /// As in `MGET`, a key of another type counts as not found.
-async fn found(runner: &mut Runner<'_>, key: String) -> Result<Found, Problem> {
-    let read = match strings::read(runner, key.as_bytes()).await {
+fn found((key, reply): (String, Result<Frame, Problem>)) -> Result<Found, Problem> {
+    let read = match reply.and_then(strings::value_and_ttl) {
         Err(problem) if problem.code == "WRONGTYPE" => None,
         read => read?,
     };
@@ -120,12 +121,14 @@ pub async fn put(
         })
         .collect::<Result<Vec<_>, _>>()?;
     let mut runner = context.runner(context.store(query.store.as_deref())?);
+    let write = |at: usize| {
+        strings::set(items[at].key.as_bytes(), &value::stored(&items[at].value), ttls[at], (false, false))
+    };
+    let replies = runner.run_batch((0..items.len()).map(write), |_| false).await;
     let mut written = Vec::with_capacity(items.len());
-    for (PutItem { key, value, .. }, millis) in items.into_iter().zip(ttls) {
-        let value = value::stored(&value);
-        let result = strings::write(&mut runner, key.as_bytes(), &value, millis, (false, false)).await;
-        let error = result.as_ref().err().map(|problem| format!("{} {}", problem.code, problem.detail));
-        written.push(Written { key, stored: result.unwrap_or(false), error });
+    for (PutItem { key, .. }, reply) in items.into_iter().zip(replies) {
+        let error = reply.err().map(|problem| format!("{} {}", problem.code, problem.detail));
+        written.push(Written { key, stored: error.is_none(), error });
     }
     let failed = written.iter().filter(|item| item.error.is_some()).count();
     Ok(Json(BatchWritten { stored: written.len() - failed, failed, items: written }))

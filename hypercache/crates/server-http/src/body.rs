@@ -86,6 +86,13 @@ pub async fn read(mut body: Body, limit: usize) -> Result<Bytes, Problem> {
             if bytes.len() + data.len() > limit {
                 return Err(too_long());
             }
+            if bytes.is_empty() && body.is_end_stream() {
+                return Ok(data);
+            }
+            // A declared length earns its buffer once a good part of it has arrived.
+            if missing <= 16 * (bytes.len() + data.len()) {
+                bytes.reserve(missing);
+            }
             bytes.extend_from_slice(&data);
         }
     };

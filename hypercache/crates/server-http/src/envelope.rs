@@ -1,5 +1,6 @@
 //! The body of a `PUT`: either the raw value, or a JSON envelope such as `{"value": "10", "ttl_hours": 1}`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
@@ -33,7 +34,7 @@ pub struct Envelope {
 ///
 /// A body declared as JSON must be an envelope. An untyped body is an envelope if it looks like one; its string value
 /// is stored without quotes, so that `INCR` accepts `"10"`. Any other body is the value itself.
-pub fn open(headers: &HeaderMap, bytes: &[u8]) -> Result<(Vec<u8>, Option<u64>), Problem> {
+pub fn open<'a>(headers: &HeaderMap, bytes: &'a [u8]) -> Result<(Cow<'a, [u8]>, Option<u64>), Problem> {
     let is_parsed =
         (body::is_json(headers) || body::is_untyped(headers)) && bytes.trim_ascii().starts_with(b"{");
     let _reserved = is_parsed.then(|| memory::reserve_parsing(bytes, 1)).transpose()?;
@@ -42,7 +43,7 @@ pub fn open(headers: &HeaderMap, bytes: &[u8]) -> Result<(Vec<u8>, Option<u64>),
     } else if body::is_untyped(headers) && is_envelope(bytes) {
         value::unquoted
     } else {
-        return Ok((bytes.to_vec(), None));
+        return Ok((bytes.into(), None));
     };
     let Envelope { value, ttl, ttl_seconds, ttl_hours } = body::json(bytes)?;
     let ttl = Ttl {
@@ -50,7 +51,7 @@ pub fn open(headers: &HeaderMap, bytes: &[u8]) -> Result<(Vec<u8>, Option<u64>),
         ttl_seconds: typed(ttl_seconds, "ttl_seconds must be a number")?,
         ttl_hours: typed(ttl_hours, "ttl_hours must be a number")?,
     };
-    Ok((to_bytes(&value), ttl.millis()?))
+    Ok((to_bytes(&value).into(), ttl.millis()?))
 }
 
 fn typed<T: for<'a> Deserialize<'a>>(

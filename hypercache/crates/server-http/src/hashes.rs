@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::addition::Added;
 use crate::body::JsonBody;
 use crate::context::{Context, NoQuery};
-use crate::item::{FieldItem, FieldName, Items, KeyResult, Keyed, ValueItem, bytes, keyed};
+use crate::item::{FieldItem, FieldName, Items, KeyResult, Keyed, ValueItem, keyed};
 use crate::openapi::errors::WrongType;
 use crate::page::ScanQuery;
 use crate::problem::Problem;
@@ -63,7 +63,7 @@ pub async fn field(
     let (key, field, NoQuery {}) = (context.key()?, context.part("field")?, context.query()?);
     let store = context.store(None)?;
     let found = context.runner(store).run([b"HGET", &key[..], &field]).await?;
-    let value = bytes(&found).ok_or_else(no_such_field)?;
+    let Frame::Bulk(value) = &found else { return Err(no_such_field()) };
     let field = FieldName::new(&field);
     Ok(ValueResponse::new(value, &headers, |value| keyed(&key, store, FieldValue { field, value })))
 }

@@ -74,16 +74,9 @@ impl ResponseMemory {
     }
 
     /// Adds a complete reply. Only that of a read can be refused.
-    pub fn add(&mut self, writes: bool, reply: &mut ReplyWriter) -> Result<(), Refused> {
-        let weight = |byte: &u8| match byte {
-            b'\n' => LINE_BYTES,
-            0..0x20 => ESCAPE_BYTES,
-            b'"' | b'\\' | 0x80.. => REPLY_COPIES,
-            _ => 0,
-        };
-        let bytes = self.bytes + REPLY_COPIES * reply.len() + reply.bytes().iter().map(weight).sum::<usize>();
+    pub fn add(&mut self, writes: bool, reply: &[u8]) -> Result<(), Refused> {
+        let bytes = self.bytes + reply_bytes(reply);
         if !writes {
-            reply.release();
             self.growth.cover(Purpose::Reply, 0, bytes, 0)?;
         }
         self.bytes = bytes;
@@ -91,9 +84,34 @@ impl ResponseMemory {
     }
 }
 
+/// The memory that a reply takes on its way to the response.
+fn reply_bytes(reply: &[u8]) -> usize {
+    // Without branches, and with counts that fit in a byte, the compiler vectorizes the loop.
+    let extra = |piece: &[u8]| {
+        let (mut lines, mut controls, mut others) = (0_u8, 0_u8, 0_u8);
+        for &byte in piece {
+            lines += u8::from(byte == b'\n');
+            controls += u8::from(byte < 0x20);
+            others += u8::from((byte == b'"') | (byte == b'\\') | (byte >= 0x80));
+        }
+        LINE_BYTES * usize::from(lines)
+            + ESCAPE_BYTES * usize::from(controls - lines)
+            + REPLY_COPIES * usize::from(others)
+    };
+    REPLY_COPIES * reply.len() + reply.chunks(224).map(extra).sum::<usize>()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lines_and_escaped_bytes_add_to_the_memory_of_a_reply() {
+        let extra = [0, LINE_BYTES, ESCAPE_BYTES, REPLY_COPIES, REPLY_COPIES, REPLY_COPIES];
+        for (byte, extra) in b"a\n\r\"\\\x80".iter().zip(extra) {
+            assert_eq!(reply_bytes(&[*byte; 1000]), 1000 * (REPLY_COPIES + extra), "{byte}");
+        }
+    }
 
     #[test]
     fn counts_values_outside_strings_and_above_the_depth() {

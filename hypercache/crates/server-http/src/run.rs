@@ -7,6 +7,7 @@ use std::time::Instant;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use hypercache_cluster_routing::Outbox;
+use hypercache_cluster_routing::forward::outbox::Delivered;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Flow, error};
@@ -56,6 +57,16 @@ pub struct Runner<'a> {
     /// The remaining reply size budget.
     reply_bytes_left: usize,
     memory: ResponseMemory,
+}
+
+/// The replies to commands that are run together.
+#[derive(Default)]
+struct Replies {
+    all: Vec<Result<Frame, Problem>>,
+    /// How many of them are final. The others may still be forwarded, or fail to commit.
+    complete: usize,
+    /// For each command that waits to be forwarded, its index and whether it writes.
+    forwarded: Vec<(usize, bool)>,
 }
 
 impl<'a> Runner<'a> {
@@ -130,7 +141,8 @@ impl<'a> Runner<'a> {
         self.run_owned(OwnedArgs::new(parts))
     }
 
-    async fn run_owned(&mut self, args: OwnedArgs) -> Result<Frame, Problem> {
+    /// As `run`.
+    pub async fn run_owned(&mut self, args: OwnedArgs) -> Result<Frame, Problem> {
         let command = table().resolve(args.view());
         self.require(command)?;
         self.run_resolved(command, &args).await
@@ -151,11 +163,47 @@ impl<'a> Runner<'a> {
         self.run_resolved(table().resolve(args.view()), &args).await
     }
 
-    /// Waits first if `CLIENT PAUSE` applies to the command.
+    /// Runs the commands of a route as a pipeline: they share their round trips to other nodes, and their wait for the
+    /// WAL and the replicas. Returns no further replies after a failure that `is_fatal`.
+    pub async fn run_batch(
+        &mut self,
+        commands: impl Iterator<Item = OwnedArgs>,
+        is_fatal: fn(&Problem) -> bool,
+    ) -> Vec<Result<Frame, Problem>> {
+        let mut replies = Replies::default();
+        for args in commands {
+            let command = table().resolve(args.view());
+            let reply = match self.require(command) {
+                Ok(()) => self.start(command, &args, &mut replies).await,
+                Err(problem) => Err(problem),
+            };
+            if replies.all.push_mut(reply).as_ref().is_err_and(is_fatal) {
+                break;
+            }
+        }
+        self.complete(&mut replies).await;
+        replies.all
+    }
+
     async fn run_resolved(&mut self, command: &'static Command, args: &OwnedArgs) -> Result<Frame, Problem> {
+        let mut replies = Replies::default();
+        replies.all = vec![self.start(command, args, &mut replies).await];
+        self.complete(&mut replies).await;
+        replies.all.remove(0)
+    }
+
+    /// Runs a command that follows the `earlier` ones, and returns its preliminary reply. Waits first if `CLIENT PAUSE`
+    /// applies to the command.
+    async fn start(
+        &mut self,
+        command: &'static Command,
+        args: &OwnedArgs,
+        earlier: &mut Replies,
+    ) -> Result<Frame, Problem> {
         if let Some(writes) = pause::concerns(command.spec)
             && self.state.pause.holds(writes)
         {
+            self.complete(earlier).await;
             self.wait(writes).await?;
         }
         let mut reply = ReplyWriter::new(Protocol::Resp3);
@@ -165,29 +213,60 @@ impl<'a> Runner<'a> {
         } else {
             reply.limit(self.reply_bytes_left);
         }
-        let mut outcome = self.execute(command, args, &mut reply);
-        while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
-            let began = Instant::now();
-            hold.released().await;
-            if self.session.rules.is_delayed() {
-                self.restart_timing();
-            } else {
-                self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
+        loop {
+            match self.execute(command, args, &mut reply)? {
+                Flow::Hold => self.complete(earlier).await,
+                Flow::Later => {
+                    earlier.forwarded.push((earlier.all.len(), writes));
+                    return Ok(Frame::Null);
+                }
+                _ => break,
             }
-            outcome = self.execute(command, args, &mut reply);
-        }
-        let mut outcome = outcome.map(|_| ());
-        if let Some(outbox) = self.session.routing.outbox.take::<Outbox>() {
-            outcome = self.gather(*outbox, &mut reply).await;
+            self.wait_for_release().await;
         }
         if let Some(waiting) = self.session.unpark() {
-            outcome = self.receive(&waiting, &mut reply).await;
+            self.receive(&waiting, &mut reply).await?;
+        }
+        if !writes {
+            reply.release();
+        }
+        self.read(writes, reply.bytes())
+    }
+
+    /// Waits until a held command can run again.
+    async fn wait_for_release(&mut self) {
+        let Some(hold) = &mut self.session.hold else { return tokio::task::yield_now().await };
+        let began = Instant::now();
+        hold.released().await;
+        if self.session.rules.is_delayed() {
+            self.restart_timing();
+        } else {
+            self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
+        }
+    }
+
+    /// Makes the replies final: waits for the forwarded commands, and for the commit.
+    async fn complete(&mut self, replies: &mut Replies) {
+        let first = std::mem::replace(&mut replies.complete, replies.all.len());
+        if first == replies.complete {
+            return;
+        }
+        for (delivered, (at, writes)) in self.deliver().await.into_iter().zip(replies.forwarded.drain(..)) {
+            replies.all[at] =
+                delivered.reply.map_err(Problem::from).and_then(|reply| self.read(writes, &reply));
         }
         // A failed command may still have written something.
-        self.commit().await?;
-        outcome?;
-        self.memory.add(writes, &mut reply)?;
-        self.read(writes, &reply)
+        if let Err(problem) = self.commit().await {
+            replies.all[first..].fill(Err(problem));
+        }
+    }
+
+    /// Sends the commands that wait to be forwarded, and returns their replies in order.
+    async fn deliver(&mut self) -> Vec<Delivered> {
+        let Some(outbox) = self.session.routing.outbox.take::<Outbox>() else { return Vec::new() };
+        let delivered = Box::pin(outbox.deliver()).await;
+        delivered.iter().for_each(|one| one.measure(&*self.state.executor, &mut self.session));
+        delivered
     }
 
     /// Whether a command may change data when it is sent now.
@@ -237,12 +316,10 @@ impl<'a> Runner<'a> {
         self.commit().await.map(|()| replies)
     }
 
-    /// Sends the commands that wait to be forwarded, and stores their replies by position.
+    /// Stores the replies of the forwarded commands by position.
     async fn deliver_all(&mut self, replies: &mut [Bytes], tolerated: Option<&str>) -> Result<(), Problem> {
-        let Some(outbox) = self.session.routing.outbox.take::<Outbox>() else { return Ok(()) };
         let mut outcome = Ok(());
-        for delivered in outbox.deliver().await {
-            delivered.measure(&*self.state.executor, &mut self.session);
+        for delivered in self.deliver().await {
             let position = delivered.call().position as usize;
             match delivered.reply {
                 Ok(reply) => replies[position] = reply,
@@ -265,16 +342,6 @@ impl<'a> Runner<'a> {
         };
         self.state.executor.settle(&mut self.session);
         committed.map_err(|failure| Problem::not_durable(&failure))
-    }
-
-    /// Waits for the reply to a forwarded command.
-    async fn gather(&mut self, outbox: Outbox, reply: &mut ReplyWriter) -> Result<(), Problem> {
-        let delivered = outbox.deliver().await.pop();
-        let delivered =
-            delivered.ok_or_else(|| Problem::internal("a forwarded command returned no reply"))?;
-        delivered.measure(&*self.state.executor, &mut self.session);
-        reply.raw(&delivered.reply?);
-        Ok(())
     }
 
     /// Waits for the reply to a parked command: a forwarded `WATCH` or `EXEC`, or an admin command.
@@ -333,11 +400,12 @@ impl<'a> Runner<'a> {
         Ok(flow)
     }
 
-    fn read(&mut self, writes: bool, reply: &ReplyWriter) -> Result<Frame, Problem> {
+    fn read(&mut self, writes: bool, reply: &[u8]) -> Result<Frame, Problem> {
+        self.memory.add(writes, reply)?;
         self.bytes.1 += reply.len();
         let left = self.reply_bytes_left.checked_sub(reply.len());
         self.reply_bytes_left = left.or(writes.then_some(0)).ok_or(error::REPLY_TOO_LONG)?;
-        decode_own(reply.bytes()).ok_or_else(|| Problem::internal("cannot decode a command's reply"))
+        decode_own(reply).ok_or_else(|| Problem::internal("cannot decode a command's reply"))
     }
 }
 

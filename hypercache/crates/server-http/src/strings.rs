@@ -7,6 +7,7 @@ use axum::Json;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use hypercache_resp::OwnedArgs;
 use hypercache_resp::frame::Frame;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -18,7 +19,6 @@ use crate::envelope::Envelope;
 use crate::item::{KeyResult, Keyed, ValueItem, keyed};
 use crate::openapi::errors::{ConditionFailed, WrongType};
 use crate::problem::Problem;
-use crate::run::Runner;
 use crate::ttl::Ttl;
 
 /// The header with the key's remaining TTL in seconds, for responses whose body is the raw value.
@@ -71,8 +71,8 @@ pub async fn put(context: Context<PutQuery>, mut body: JsonBody<Envelope>) -> Ke
     }
     let millis = from_query.or(from_body);
     let store = context.store(query.store.as_deref())?;
-    let written = write(&mut context.runner(store), &key, &value, millis, (query.nx, query.xx)).await?;
-    if !written {
+    if context.runner(store).run_owned(set(&key, &value, millis, (query.nx, query.xx))).await? == Frame::Null
+    {
         let detail = if query.nx { "the key already exists" } else { "the key does not exist" };
         return Err(Problem::new(StatusCode::PRECONDITION_FAILED, "PRECONDITION_FAILED", detail));
     }
@@ -80,14 +80,8 @@ pub async fn put(context: Context<PutQuery>, mut body: JsonBody<Envelope>) -> Ke
     Ok(keyed(&key, store, Written { bytes: value.len(), ttl_seconds: ttl.map(|ttl| ttl.as_secs_f64()) }))
 }
 
-/// Runs `SET`. Returns whether its condition was met.
-pub async fn write(
-    runner: &mut Runner<'_>,
-    key: &[u8],
-    value: &[u8],
-    millis: Option<u64>,
-    (nx, xx): (bool, bool),
-) -> Result<bool, Problem> {
+/// A `SET`, whose reply is null if its condition is not met.
+pub fn set(key: &[u8], value: &[u8], millis: Option<u64>, (nx, xx): (bool, bool)) -> OwnedArgs {
     let millis = millis.map(|millis| millis.to_string());
     let mut parts: Vec<&[u8]> = vec![b"SET", key, value];
     if let Some(millis) = &millis {
@@ -95,14 +89,13 @@ pub async fn write(
     }
     parts.extend(nx.then_some(&b"NX"[..]));
     parts.extend(xx.then_some(&b"XX"[..]));
-    Ok(runner.run(parts).await? != Frame::Null)
+    OwnedArgs::new(parts)
 }
 
-/// Returns a key's value and its remaining TTL in seconds, or none if the key does not exist. Uses one command, so that
-/// the read counts as one lookup.
-pub async fn read(runner: &mut Runner<'_>, key: &[u8]) -> Result<Option<(Bytes, Option<f64>)>, Problem> {
-    runner.require_named("GET")?;
-    let Frame::Array(parts) = runner.run([b"GETPTTL", key]).await? else {
+/// The value and the remaining TTL in seconds from a reply to `GETPTTL`, or none if the key does not exist. With one
+/// command, the read counts as one lookup.
+pub fn value_and_ttl(reply: Frame) -> Result<Option<(Bytes, Option<f64>)>, Problem> {
+    let Frame::Array(parts) = reply else {
         return Err(Problem::internal("GETPTTL did not return an array"));
     };
     let Ok([Frame::Bulk(bytes), Frame::Integer(millis)]) = <[Frame; 2]>::try_from(parts) else {
@@ -134,9 +127,12 @@ pub async fn get(
 ) -> Result<ValueResponse<Keyed<StringValue>>, Problem> {
     let (key, query) = (context.key()?, context.query()?);
     let store = context.store(query.store.as_deref())?;
-    let Some((bytes, ttl_seconds)) = read(&mut context.runner(store), &key).await? else {
+    let mut runner = context.runner(store);
+    runner.require_named("GET")?;
+    let Some((bytes, ttl_seconds)) = value_and_ttl(runner.run([b"GETPTTL", &key[..]]).await?)? else {
         return Err(Problem::no_such_key());
     };
+    drop(runner);
     let mut response =
         ValueResponse::new(&bytes, &headers, |value| keyed(&key, store, StringValue { ttl_seconds, value }));
     if let Some(seconds) = ttl_seconds.and_then(|seconds| HeaderValue::from_str(&seconds.to_string()).ok()) {
@@ -164,11 +160,11 @@ impl<T> ValueResponse<T> {
 }
 
 impl<T: Serialize> ValueResponse<T> {
-    pub fn new(value: &[u8], headers: &HeaderMap, json: impl FnOnce(ValueItem) -> Json<T>) -> Self {
+    pub fn new(value: &Bytes, headers: &HeaderMap, json: impl FnOnce(ValueItem) -> Json<T>) -> Self {
         let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let first = accepted.split([',', ';']).next().unwrap_or_default().trim();
         let response = match Self::RAW_TYPES.into_iter().find(|kind| first.eq_ignore_ascii_case(kind)) {
-            Some(kind) => ([(header::CONTENT_TYPE, kind)], value.to_vec()).into_response(),
+            Some(kind) => ([(header::CONTENT_TYPE, kind)], value.clone()).into_response(),
             None => json(ValueItem::new(value)).into_response(),
         };
         Self(response, PhantomData)
@@ -190,7 +186,7 @@ pub struct BareValue {
 pub async fn bare_value(mut body: JsonBody<BareValue>) -> Result<Vec<u8>, Problem> {
     let bytes = body.bytes().await?;
     match envelope::open(&body.headers, &bytes)? {
-        (value, None) => Ok(value),
+        (value, None) => Ok(value.into_owned()),
         (_, Some(_)) => Err(Problem::bad_request(
             "this route takes no ttl; set the key's TTL with PUT /api/stores/{store}/keys/{key}/ttl",
         )),

@@ -5,8 +5,7 @@
 //! back as a string. On reading, valid JSON is returned as JSON, other text as a string, and anything that is not UTF-8
 //! as base64. Every JSON value therefore round-trips exactly over HTTP.
 
-use serde_json::Value;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 
 /// The bytes to store for a JSON value.
 pub fn stored(value: &RawValue) -> Vec<u8> {
@@ -26,8 +25,7 @@ pub fn unquoted(value: &RawValue) -> Vec<u8> {
 /// Converts stored bytes to JSON, unless they are not UTF-8.
 pub fn to_json(bytes: &[u8]) -> Option<Box<RawValue>> {
     let text = std::str::from_utf8(bytes).ok()?;
-    let json = if is_json(bytes) { text.trim().to_owned() } else { Value::from(text).to_string() };
-    Some(RawValue::from_string(json).expect("the text is valid JSON"))
+    Some(serde_json::from_str(text).or_else(|_| to_raw_value(text)).expect("any text is a JSON string"))
 }
 
 fn is_json(bytes: &[u8]) -> bool {
@@ -37,6 +35,7 @@ fn is_json(bytes: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use serde_json::Value;
 
     use super::*;
     use crate::item::ValueItem;

@@ -122,6 +122,6 @@ proptest! {
     ]) {
         let body = json!({"value": text, "ttl_seconds": 2}).to_string();
         let opened = envelope::open(&axum::http::HeaderMap::new(), body.as_bytes());
-        prop_assert_eq!(opened, Ok((text.into_bytes(), Some(2000))));
+        prop_assert_eq!(opened, Ok((text.into_bytes().into(), Some(2000))));
     }
 }
