@@ -187,6 +187,7 @@ impl Engine {
     ) {
         if let Thread::Worker(annex) = session.thread
             && let Some(store) = self.registry.get(session.store)
+            && transaction.queued.iter().all(|it| it.command.can_borrow_keys(it.args.view()))
         {
             let calls = transaction.queued.iter().map(|it| Call {
                 command: it.command,

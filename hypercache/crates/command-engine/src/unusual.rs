@@ -11,9 +11,9 @@ use hypercache_session::session::Thread;
 use hypercache_store::script_gate::Impatience;
 use hypercache_telemetry::operation::{self, Operation};
 
+use crate::Engine;
 use crate::lock_waits::impatience;
 use crate::long::{Signature, Trial};
-use crate::{Engine, Reach};
 
 /// What is under way while the handler runs.
 pub(super) struct Unusual {
@@ -44,7 +44,7 @@ impl Engine {
         let signature = signature_in(context, call);
         let trial = signature.map(|signature| self.begin_trial(signature, session)).transpose()?;
         if let Thread::Worker(annex) = session.thread
-            && let Ok(Reach::Keys(_)) = self.reach(call, session)
+            && call.command.can_borrow_keys(call.args)
         {
             let now = context.now();
             context.locks().lend((&self.registry, store), call.keys(), (writes, now), annex);

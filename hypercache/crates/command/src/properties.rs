@@ -8,7 +8,8 @@ use hypercache_store::events::Notice;
 use proptest::prelude::*;
 
 use crate::context::Effects;
-use crate::test_bench::Bench;
+use crate::context::Locks;
+use crate::test_bench::{Bench, Executed};
 use crate::test_commands::*;
 
 /// Commands that may change consumer state or stream counters without invalidating the key, as in Redis.
@@ -50,6 +51,39 @@ fn reports_memory(words: &[String]) -> bool {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
+
+    /// A loan shows neither in a command's results, nor in what the shards count, record and tell watchers.
+    #[test]
+    fn a_command_on_a_loan_of_its_keys_has_the_same_effects(
+        stream in prop::collection::vec((any_command(), 0..50_u64), 1..60),
+    ) {
+        let mut benches = [Bench::at(1_000_000), Bench::at(1_000_000)];
+        benches[1].annex = Some(Default::default());
+        for bench in &mut benches {
+            bench.limit(NARROW);
+            bench.registry().interests.add_watcher();
+            for line in ["SET a 1", "RPUSH b 3 1 2", "ZADD c 1 x 2 y", "HSET d f 1", "SADD o 1 2"] {
+                bench.run_line(line);
+            }
+        }
+        for (words, millis) in stream.into_iter().filter(|(words, _)| !reports_memory(words)) {
+            let [plain, lent] = benches.each_mut().map(|bench| {
+                bench.advance(millis);
+                let keys = ["a", "b", "c", "d", "e", "o"].map(str::as_bytes);
+                let watch = |bench: &Bench| {
+                    let mut locks = Locks::of_store(bench.registry(), 0).unwrap();
+                    keys.map(|key| locks.watch(bench.registry(), 0, key))
+                };
+                watch(bench);
+                let Executed { reply, effects, .. } = bench.execute(&words);
+                let [noted, counted] = bench.noted_and_counted();
+                assert_eq!(noted, counted, "{words:?}");
+                let histories = keys.map(|key| bench.run(&[b"WHY", key]));
+                (reply, effects, watch(bench), histories, bench.dump(), bench.census().expiring)
+            });
+            prop_assert_eq!(plain, lent, "{:?}", words);
+        }
+    }
 
     /// No arguments make a handler panic, and one that fails has written and changed nothing.
     #[test]

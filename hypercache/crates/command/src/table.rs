@@ -49,6 +49,14 @@ impl Command {
         args.len() >= self.arguments_of_long
     }
 
+    /// Whether it can run on a loan of its keys. A command that reports a key's history or statistics needs the real shard.
+    pub fn can_borrow_keys(&self, args: Args<'_>) -> bool {
+        let reads_shard = matches!(self.spec.group, Group::Generic | Group::Server)
+            && !self.spec.flags.has_any(Flags::WRITE.and(Flags::WALKS))
+            && !matches!(self.read_kind, ReadKind::Access | ReadKind::Inspection);
+        !reads_shard && self.spec.keys != Keys::None && !self.spec.uses_undeclared_keys(args)
+    }
+
     /// Whether it has a flag, itself or through its container. A container only passes its flags on.
     pub fn has_or_inherits(&self, flag: Flags) -> bool {
         self.spec.flags.has(flag) && !matches!(self.spec.run, Run::Container)

@@ -13,6 +13,7 @@ use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::journal::{Author, Via};
 use hypercache_data::keyspace::key::HashSeed;
+use hypercache_data::keyspace::loan::Annex;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::keyspace::shard::Swept;
 use hypercache_data::value::element::Element;
@@ -26,7 +27,7 @@ use hypercache_store::events::{Notices, Selection};
 use hypercache_store::indexes::StoredIndex;
 
 use crate::context::{Effects, Garbage, Locks, Stamp};
-use crate::spec::Run;
+use crate::spec::{Flags, Run};
 use crate::table::table;
 use crate::{Context, ReplyError};
 
@@ -36,6 +37,8 @@ pub struct Bench {
     selected: usize,
     stamp: Stamp,
     protocol: Protocol,
+    /// If set, commands run on a loan of their keys where they can.
+    pub annex: Option<Annex>,
 }
 
 /// The result of one command.
@@ -152,6 +155,7 @@ impl Bench {
             selected: 0,
             stamp: Stamp { now, seed: 1 },
             protocol: Protocol::Resp2,
+            annex: None,
         }
     }
 
@@ -204,6 +208,11 @@ impl Bench {
         (0..keyspace.shards())
             .for_each(|shard| swept.add(keyspace.lock(shard).sweep(self.stamp.now, u64::MAX)));
         swept
+    }
+
+    /// All stores.
+    pub fn registry(&self) -> &Registry {
+        &self.registry
     }
 
     /// Sizes of the selected store.
@@ -368,7 +377,17 @@ impl Bench {
         };
         cx.author = Some(Author::new(7, SocketAddr::from(([127, 0, 0, 1], 50_000)), Via::Resp, 0xabc));
         cx.shows_authors = true;
+        if let Some(annex) = self.annex.as_ref().filter(|_| command.can_borrow_keys(args)) {
+            let keys = spec.keys.positions(args).map(|index| args.get(index).unwrap());
+            cx.locks().lend(
+                (&self.registry, store),
+                keys,
+                (spec.flags.has(Flags::WRITE), self.stamp.now),
+                annex,
+            );
+        }
         let outcome = handler(&mut cx, args, reply);
+        cx.locks().take_back();
         let (effects, aside) = (*cx.effects(), cx.take_aside().unwrap_or_default());
         Ok((Done { effects, garbage: aside.garbage, notices: aside.notices }, outcome))
     }

@@ -8,6 +8,7 @@ mod handovers;
 mod harness;
 mod keys;
 mod leadership;
+mod long_commands;
 mod outages;
 mod own_invalidations;
 mod pipelines;

@@ -92,3 +92,66 @@ impl Context<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::{Cell, RefCell};
+    use std::time::Duration;
+
+    use hypercache_data::keyspace::Keyspace;
+
+    use super::*;
+    use crate::context::Stamp;
+    use crate::test_bench::Bench;
+
+    /// A listing that lets `meddle` change the store whenever it meets a key.
+    struct Meddled<F>(F, Vec<Vec<u8>>);
+
+    impl<F: Fn()> Listing for Meddled<F> {
+        fn matches(&self, _: &[u8]) -> bool {
+            (self.0)();
+            true
+        }
+
+        fn add(&mut self, key: &[u8]) {
+            self.1.push(key.to_vec());
+        }
+
+        fn retain(&mut self, keeps: impl Fn(&[u8]) -> bool) {
+            self.1.retain(|key| keeps(key));
+        }
+    }
+
+    fn is_free(keyspace: &Keyspace, key: &str) -> bool {
+        keyspace
+            .try_lock_for(keyspace.shard_of(keyspace.hashed(key.as_bytes()).hash), Duration::ZERO)
+            .is_some()
+    }
+
+    #[test]
+    fn keys_that_are_renamed_during_a_listing_appear_once_under_their_last_name() {
+        const KEYS: usize = 3 * STEP;
+        let bench = Bench::new();
+        let names = RefCell::new(Vec::from_iter((0..KEYS).map(|number| format!("k{number}"))));
+        names.borrow().iter().for_each(|name| bench.run_beside_others(&format!("SET {name} 1")));
+        let (store, calls, renames) = (bench.registry().get(0).unwrap(), Cell::new(0), Cell::new(0));
+        let rename = || {
+            let call = calls.replace(calls.get() + 1);
+            let (name, new) = (&mut names.borrow_mut()[call * 7 % KEYS], format!("r{call}"));
+            if call < 2 * KEYS && is_free(store.keyspace(), name) && is_free(store.keyspace(), &new) {
+                bench.run_beside_others(&format!("RENAME {name} {new}"));
+                *name = new;
+                renames.update(|count| count + 1);
+            }
+        };
+        let mut listing = Meddled(rename, Vec::new());
+        Context::unlocked(Stamp { now: 0, seed: 0 }, bench.registry(), store)
+            .list_keys(&mut listing)
+            .unwrap();
+        let (mut listed, mut names) = (listing.1, names.take());
+        listed.sort();
+        names.sort();
+        assert!(renames.get() > KEYS / 4, "the other shards stay unlocked");
+        assert_eq!(listed, Vec::from_iter(names.into_iter().map(String::into_bytes)));
+    }
+}
