@@ -35,8 +35,8 @@ example) name programs to use instead.
   bulk          other clients' p99 latency while BULK DELETE removes a million keys, relative to the
                 same load without it, and the same for a SCAN and UNLINK loop on Valkey. 12 min;
                 requires valkey-server
-  rules         other clients' p99 latency next to a KEYS loop, with and without a client rule that
-                limits it, and next to the same loop on Valkey. 2 min; requires valkey-server
+  slow          other clients' p99 latency while one client repeats KEYS, SORT or another slow
+                command, relative to Valkey. 6 min; requires valkey-server
   compression   value compression on public data: memory relative to Valkey, speed relative to
                 compression off, and misses on public traces. 9 min; requires valkey-server, and pip
                 and apt-get for the first run. --parts sizes compares the memory of strings from 16 B
@@ -96,7 +96,7 @@ case $what in
   search) smoke=(--rounds 1 --window 0.1 --keys 2000 --queries 100) ;;
   latency) smoke=(--rounds 1 --rate-rounds 1 --window 2 --rates 1000 --many 20000) ;;
   bulk) smoke=(--rounds 1 --keys 20000 --rate 1000 --rest 0) ;;
-  rules) smoke=(--rounds 1 --keys 5000 --rate 1000 --window 1) ;;
+  slow) smoke=(--rounds 1 --keys 5000 --rate 1000 --window 0.5) ;;
   compression) smoke=(--parts memory misses --sets places --policies allkeys-lru --fraction 0.1 --rest 0) ;;
   hit-ratio)
     program=hit_ratio.py
@@ -150,7 +150,7 @@ done
 
 uses_loadgen=false
 case $what in
-  headline | everyday | speed | latency | bulk | rules | compression | loadgen | replicated) uses_loadgen=true ;;
+  headline | everyday | speed | latency | bulk | slow | compression | loadgen | replicated) uses_loadgen=true ;;
   *) LOADGEN=unused ;;
 esac
 profile=${PROFILE:-release}
