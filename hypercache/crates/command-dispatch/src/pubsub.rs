@@ -195,7 +195,7 @@ fn unsubscribe(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
         subscriptions.remove(topic, &name);
         // Messages cannot appear inside the reply to `EXEC`, so in a transaction they follow that reply.
         if alone {
-            reply.raw(&client.mailbox.take());
+            reply.messages(&client.mailbox.take());
         }
         confirm(words(topic).1, Some(&name), subscriptions.count(topic), reply);
     }

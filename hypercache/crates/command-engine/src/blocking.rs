@@ -92,7 +92,7 @@ impl Unblocker for Engine {
         let Ok(mut data) = self.registry.script_gate.lock(found.keyspace(), shard, false) else {
             return false;
         };
-        let places = data.waits().changed().iter().map(|hash| KeyPlace { store, shard, hash: *hash });
+        let places = data.waits().changed.iter().map(|hash| KeyPlace { store, shard, hash: *hash });
         let places: Places = places.collect();
         drop(data);
         if places.is_empty() {
@@ -349,7 +349,7 @@ impl Engine {
         }
         waiter.parked.answer_if(|| {
             let began = Instant::now();
-            let mut reply = ReplyWriter::new(waiter.client.protocol());
+            let mut reply = ReplyWriter::with_capacity(waiter.client.protocol(), 128);
             let (call, caller) = (waiter.call(), waiter.caller());
             let ran = self.run_under(&call, (stamp, BlockingMode::MayWait), &caller, locks, &mut reply);
             let due = self.submit(locks);

@@ -53,6 +53,11 @@ impl ReplyWriter {
         }
     }
 
+    /// As `new`, for a reply of about this many bytes. Growing a small buffer costs more than writing to it.
+    pub fn with_capacity(protocol: Protocol, bytes: usize) -> Self {
+        Self { written: Written::from(Vec::with_capacity(bytes)), ..Self::new(protocol) }
+    }
+
     /// Creates a writer that shares long strings instead of copying them, for callers that can send them in
     /// place.
     pub fn sharing(protocol: Protocol) -> Self {
@@ -84,6 +89,11 @@ impl ReplyWriter {
     #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.written.own.extend_from_slice(bytes);
+    }
+
+    /// Copies push messages that are already encoded.
+    pub fn messages(&mut self, messages: &Written) {
+        bytes::BufMut::put(&mut self.written.own, messages.reader());
     }
 
     /// The output so far. Panics if it contains shared strings.

@@ -77,6 +77,11 @@ impl Written {
         self.own.extend_from_slice(&other.own);
     }
 
+    /// As `append`, without a copy if there is no output yet.
+    pub fn absorb(&mut self, other: Self) {
+        if self.is_empty() { *self = other } else { self.append(&other) }
+    }
+
     /// Truncates the output to `len` bytes. `len` must not fall inside a shared string.
     #[inline]
     pub fn truncate(&mut self, len: usize) {

@@ -285,7 +285,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             let take = || client.mailbox.take();
             let waiting = self.session.waiting();
             let messages = waiting.map_or_else(|| Some(take()), |waiting| waiting.parked.while_waiting(take));
-            self.unsent.extend(&messages.unwrap_or_default());
+            self.unsent.absorb(messages.unwrap_or_default());
             client.note_unsent(self.unsent.len());
         }
     }

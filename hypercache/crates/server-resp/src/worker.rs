@@ -105,7 +105,9 @@ impl Worker {
                 Ok(runtime) => {
                     drop(started_sender.send(Ok(ThreadId::current())));
                     let (buffers, tasks) = (Rc::new(Buffers::new()), JoinSet::new());
-                    runtime.block_on(Serving { number, shared, buffers, others, tasks }.run(arrivals, drain));
+                    // Waking the future of `block_on` costs a poll of the sockets, and waking a task does not.
+                    let serving = Serving { number, shared, buffers, others, tasks }.run(arrivals, drain);
+                    drop(runtime.block_on(runtime.spawn_local(serving)));
                 }
                 Err(error) => drop(started_sender.send(Err(error))),
             }

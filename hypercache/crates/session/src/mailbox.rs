@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
+use hypercache_resp::written::Written;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -19,43 +20,45 @@ pub enum Lane {
 #[derive(Debug, Default)]
 pub struct Mailbox {
     /// By `Lane`.
-    waiting: Mutex<[Vec<u8>; 2]>,
+    waiting: Mutex<[Written; 2]>,
     bytes: AtomicUsize,
     posted: Notify,
 }
 
 impl Mailbox {
-    /// Appends a message, which must be encoded in the client's protocol.
-    pub fn post(&self, message: &[u8], lane: Lane) {
-        self.change(|lanes| lanes[lane as usize].extend_from_slice(message));
-        self.posted.notify_one();
+    /// Lets `write` append a message, which must be encoded in the client's protocol.
+    pub fn post(&self, lane: Lane, write: impl FnOnce(&mut Written)) {
+        let was_empty = self.change(|lanes| {
+            write(&mut lanes[lane as usize]);
+            self.waiting_bytes() == 0
+        });
+        if was_empty {
+            self.posted.notify_one();
+        }
     }
 
     /// Takes the messages of both lanes.
-    pub fn take(&self) -> Vec<u8> {
-        let [mut before, mut after] = self.change(std::mem::take);
-        if before.is_empty() {
-            return after;
-        }
-        before.append(&mut after);
+    pub fn take(&self) -> Written {
+        let [mut before, after] = self.change(std::mem::take);
+        before.absorb(after);
         before
     }
 
-    pub fn take_after(&self) -> Vec<u8> {
+    pub fn take_after(&self) -> Written {
         self.change(|[_, after]| std::mem::take(after))
     }
 
     /// Takes the messages that overtake the replies. If they `repeat`, they also stay queued to follow those.
-    pub fn take_before(&self, repeat: bool) -> Vec<u8> {
+    pub fn take_before(&self, repeat: bool) -> Written {
         self.change(|[before, after]| {
             if repeat {
-                after.extend_from_slice(before);
+                after.append(before);
             }
             std::mem::take(before)
         })
     }
 
-    fn change<R>(&self, change: impl FnOnce(&mut [Vec<u8>; 2]) -> R) -> R {
+    fn change<R>(&self, change: impl FnOnce(&mut [Written; 2]) -> R) -> R {
         let mut lanes = self.waiting.lock();
         let result = change(&mut lanes);
         self.bytes.store(lanes[0].len() + lanes[1].len(), Relaxed);
@@ -81,23 +84,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn posted_messages_are_taken_once() {
-        let mailbox = Mailbox::default();
-        mailbox.post(b"b", Lane::After);
-        mailbox.post(b"a", Lane::Before);
-        mailbox.filled().await;
-        assert_eq!(mailbox.waiting_bytes(), 2);
-        assert_eq!((mailbox.take(), mailbox.take()), (b"ab".to_vec(), Vec::new()));
-    }
-
-    #[test]
-    fn a_message_that_overtakes_can_be_repeated() {
-        for (repeat, after) in [(false, "b"), (true, "ba")] {
+    async fn messages_are_taken_once_unless_they_overtake_and_repeat() {
+        for (repeat, rest) in [(None, "ab"), (Some(false), "b"), (Some(true), "ba")] {
             let mailbox = Mailbox::default();
-            mailbox.post(b"a", Lane::Before);
-            mailbox.post(b"b", Lane::After);
-            assert_eq!((mailbox.take_before(repeat), mailbox.take_after()), ("a".into(), after.into()));
-            assert_eq!(mailbox.waiting_bytes(), 0);
+            mailbox.post(Lane::After, |lane| lane.extend(b"b"));
+            mailbox.post(Lane::Before, |lane| lane.extend(b"a"));
+            mailbox.filled().await;
+            assert!(repeat.is_none_or(|repeat| mailbox.take_before(repeat).to_vec() == b"a"));
+            assert_eq!((mailbox.take().to_vec(), mailbox.waiting_bytes()), (rest.into(), 0));
         }
     }
 }

@@ -4,12 +4,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hypercache_base::budget::{BUDGET, Purpose};
+use hypercache_resp::string::long::Long;
+use hypercache_resp::written::Written;
 
 use crate::limits::{ClientClass, OutputLimit};
 use crate::mailbox::Lane;
 use crate::{Client, CloseReason};
 
 /// Smaller messages are not charged to the memory budget. Only the output buffer limits apply to them.
+/// Larger ones are shared among their receivers.
 const CHARGED_BYTES_MIN: usize = 16 << 10;
 
 /// A breakdown of one client's memory, in bytes.
@@ -105,20 +108,28 @@ impl Client {
 
     /// As `deliver`, in either lane of the mailbox.
     pub fn deliver_in(&self, message: &[u8], lane: Lane) {
-        if self.close_reason().is_some() {
+        // The message is copied into the mailbox, and perhaps from there into the output buffer.
+        self.post((message.len(), 2 * message.len()), lane, |output| output.extend(message));
+    }
+
+    /// As `deliver`, for a message with several receivers. If it is large, only its first receiver pays for its memory.
+    pub fn deliver_shared(&self, message: &Long) {
+        if message.len() < CHARGED_BYTES_MIN {
+            return self.deliver(message.bytes());
+        }
+        let new_bytes = if message.has_room(0) { message.len() } else { 0 };
+        self.post((message.len(), new_bytes), Lane::After, |output| output.share(message.clone()));
+    }
+
+    fn post(&self, (bytes, new_bytes): (usize, usize), lane: Lane, write: impl FnOnce(&mut Written)) {
+        if self.close_reason().is_some() || !self.may_wait(bytes) {
             return;
         }
-        if !self.may_wait(message.len()) {
-            return;
-        }
-        // One message is copied for every subscriber: into its mailbox, and from there into its output buffer.
-        let charged =
-            (message.len() >= CHARGED_BYTES_MIN).then(|| BUDGET.charge(Purpose::Reply, 2 * message.len()));
+        let charged = (bytes >= CHARGED_BYTES_MIN).then(|| BUDGET.charge(Purpose::Reply, new_bytes));
         if let Some(Err(_)) = charged {
-            self.disconnect(CloseReason::OutputLimit);
-            return;
+            return self.disconnect(CloseReason::OutputLimit);
         }
-        self.mailbox.post(message, lane);
+        self.mailbox.post(lane, write);
         self.check_output();
         self.account();
     }

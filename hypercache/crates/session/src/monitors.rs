@@ -1,5 +1,6 @@
 //! `MONITOR`: sends a line about every executed command to each monitoring client.
 
+use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -68,18 +69,12 @@ impl Monitors {
         self.count.load(Relaxed)
     }
 
-    fn add(&self, client: &Arc<Client>) {
+    fn set(&self, client: &Arc<Client>, monitors: bool) {
         let mut clients = self.clients.write();
-        clients.insert(client.id, Arc::clone(client));
+        let _ =
+            if monitors { clients.insert(client.id, Arc::clone(client)) } else { clients.remove(&client.id) };
         self.count.store(clients.len(), Relaxed);
-        client.set_monitor(true);
-    }
-
-    fn remove(&self, client: &Client) {
-        let mut clients = self.clients.write();
-        clients.remove(&client.id);
-        self.count.store(clients.len(), Relaxed);
-        client.set_monitor(false);
+        client.set_monitor(monitors);
     }
 
     /// Sends the monitors a command that has run in `store`, or a script that is about to run. Admin commands are
@@ -118,26 +113,27 @@ pub struct Monitoring {
 
 impl Monitoring {
     pub fn begin(monitors: &Arc<Monitors>, client: &Arc<Client>) -> Self {
-        monitors.add(client);
+        monitors.set(client, true);
         Self { monitors: Arc::clone(monitors), client: Arc::clone(client) }
     }
 }
 
 impl Drop for Monitoring {
     fn drop(&mut self) {
-        self.monitors.remove(&self.client);
+        self.monitors.set(&self.client, false);
     }
 }
 
 /// Formats a command as a RESP simple string. Arguments are escaped, so they cannot forge another line.
 fn line(now: Duration, command: &Command, args: Args<'_>, store: usize, origin: Origin) -> String {
-    let mut line = format!("+{}.{:06} ", now.as_secs(), now.subsec_micros());
-    let from = match origin {
-        Origin::Resp(address) => format!("[{store} {address}]"),
-        Origin::Http(address) => format!("[{store} http:{address}]"),
-        Origin::Script => format!("[{store} lua]"),
-    };
-    line.push_str(&from);
+    let mut line = String::with_capacity(args.extent() + 64);
+    // Writing to memory does not fail.
+    let _written =
+        write!(line, "+{}.{:06} [{store} ", now.as_secs(), now.subsec_micros()).and(match origin {
+            Origin::Resp(address) => write!(line, "{address}]"),
+            Origin::Http(address) => write!(line, "http:{address}]"),
+            Origin::Script => write!(line, "lua]"),
+        });
     for argument in command.spec.secrets.redact(args) {
         line.push(' ');
         quote(&argument, &mut line);

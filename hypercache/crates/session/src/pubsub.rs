@@ -6,6 +6,7 @@ pub mod journal;
 pub mod mirror;
 pub mod missed;
 pub mod notifications;
+mod prefixes;
 pub mod relay;
 pub mod tracking;
 

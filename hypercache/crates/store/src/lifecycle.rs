@@ -212,7 +212,7 @@ impl Registry {
             let taken = shard.take(keyspace.empty_shard());
             shard.forget();
             // `on_removed` wakes the blocked clients.
-            shard.waits().take_changed(0, drop);
+            shard.waits().changed.clear();
             taken
         };
         let shards = held.iter_mut().map(take).collect();

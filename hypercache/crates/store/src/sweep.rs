@@ -196,7 +196,7 @@ impl Sweeper {
         if !notices.is_empty() {
             self.listener.on_changes(notices);
         }
-        let awaited = !data.waits().changed().is_empty();
+        let awaited = !data.waits().changed.is_empty();
         drop(data);
         for entry in &garbage {
             store.prefixes.expired(&self.registry.prefix_settings, entry.key(), now);
@@ -246,6 +246,7 @@ fn note(notices: &mut Notices, interest: Interest, store: usize, key: &[u8], exp
 mod tests {
     use hypercache_config::Config;
     use hypercache_data::keyspace::key::HashSeed;
+    use hypercache_data::keyspace::waits::Ticket;
     use hypercache_data::value::hash::{Hash, Pair};
     use hypercache_data::value::limits::Limits;
     use hypercache_data::value::string::Str;
@@ -319,7 +320,7 @@ mod tests {
         let mut sweeper = Sweeper::new(Arc::clone(&registry), telemetry.clone(), listener, unblocker);
         let awaited = keyspace.hashed(b"k7");
         let shard = keyspace.shard_of(awaited.hash);
-        keyspace.lock(shard).waits().add(awaited.hash, Default::default(), None);
+        keyspace.lock(shard).waits().add(awaited.hash, Ticket { line: 0, id: 1 }, None);
         let sweep = sweeper.sweep(1299);
         assert!(!sweep.left && sweep.worked >= sweep.longest, "{sweep:?}");
         assert_eq!(*late.0.lock(), [(0, shard)]);

@@ -228,7 +228,9 @@ impl<'a> Locks<'a> {
     pub fn take_changed(&mut self, mut take: impl FnMut(Place)) {
         for lock in &mut *self.held {
             let (store, shard) = (lock.store(), lock.shard());
-            lock.data.waits().take_changed(0, |hash| take(Place { store, shard, hash }));
+            while let Some(hash) = lock.data.waits().changed.pop_first() {
+                take(Place { store, shard, hash });
+            }
         }
     }
 

@@ -108,10 +108,12 @@ impl Context<'_> {
     /// Runs `change`, which cannot unblock any client of `key`, such as a delivery or an acknowledgement. The key's
     /// waiters are not retried for it. The key must have been read, so that it cannot expire meanwhile.
     pub fn without_waking<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Self) -> R) -> R {
-        let (_, at) = self.locate(self.store.index(), key);
-        let changed = self.locks[at].data.waits().changed().len();
+        let (hashed, at) = self.locate(self.store.index(), key);
+        let was_changed = self.locks[at].data.waits().changed.contains(&hashed.hash);
         let result = change(self);
-        self.locks[at].data.waits().take_changed(changed, drop);
+        if !was_changed {
+            self.locks[at].data.waits().changed.remove(&hashed.hash);
+        }
         result
     }
 }

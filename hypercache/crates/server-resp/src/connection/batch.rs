@@ -278,7 +278,7 @@ pub(super) fn append_messages(session: &Session, reply: &mut ReplyWriter) {
     let mailbox = &session.client.mailbox;
     if mailbox.waiting_bytes() > 0 {
         cold_path();
-        reply.raw(&mailbox.take_after());
+        reply.messages(&mailbox.take_after());
     }
 }
 

@@ -5,7 +5,6 @@
 
 use hypercache_command::Command;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
-use hypercache_resp::written::Written;
 use hypercache_resp::{Protocol, ReplyWriter};
 use hypercache_session::{Client, Session};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,7 +23,7 @@ impl CachingBatch {
     #[cold]
     pub(super) fn begin(session: &Session, reply: &mut ReplyWriter) -> Option<Self> {
         (session.protocol() == Protocol::Resp3 || session.has_subscribed()).then(|| {
-            reply.raw(&session.client.mailbox.take());
+            reply.messages(&session.client.mailbox.take());
             Self { is_cacheable: false }
         })
     }
@@ -53,7 +52,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         let first = client.mailbox.take_before(batch.is_cacheable);
         if !first.is_empty() {
-            let replies = std::mem::replace(&mut self.unsent, Written::from(first));
+            let replies = std::mem::replace(&mut self.unsent, first);
             self.unsent.append(&replies);
         }
     }

@@ -1,5 +1,6 @@
 //! Pub/Sub within one node.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -9,7 +10,8 @@ use hashbrown::{HashMap, HashSet};
 use hypercache_base::budget::tables::{SMALL_BYTES_MAX, Table, is_sparse};
 use hypercache_base::budget::{BUDGET, Refused};
 use hypercache_data::value::glob;
-use hypercache_resp::{Protocol, ReplyWriter};
+use hypercache_resp::ReplyWriter;
+use hypercache_resp::string::long::Long;
 use parking_lot::RwLock;
 
 use crate::pubsub::audience::Audience;
@@ -17,6 +19,7 @@ use crate::pubsub::journal::Journal;
 use crate::pubsub::mirror::Mirror;
 use crate::pubsub::missed::Missed;
 use crate::pubsub::notifications::{Reach, split_channel};
+use crate::pubsub::prefixes::prefixes_of;
 use crate::pubsub::relay::Relay;
 use crate::topics::{TOPICS, Topic};
 use crate::{Client, CloseReason, Session};
@@ -24,11 +27,14 @@ use crate::{Client, CloseReason, Session};
 type Subscribers = HashMap<u64, Arc<Client>>;
 type FindReach = Box<dyn Fn(&Client, usize) -> Reach + Send + Sync>;
 type Names = HashMap<Box<[u8]>, Subscribers>;
+type Heads = BTreeMap<Box<[u8]>, Vec<Box<[u8]>>>;
 
 /// The subscriptions of all clients.
 #[derive(derive_more::Debug, Default)]
 pub struct Broker {
     names: [RwLock<Names>; TOPICS.len()],
+    /// The patterns by their `head`. It is locked after their names.
+    heads: RwLock<Heads>,
     published: AtomicU64,
     delivered: AtomicU64,
     held_bytes: AtomicUsize,
@@ -61,40 +67,39 @@ const SUBSCRIPTION_BYTES: usize = 192;
 /// A subscriber with this many waiting bytes is behind.
 const BEHIND_BYTES: usize = 32 << 10;
 
-/// The memory of a subscription. The broker and the client each store its name.
-fn weight(name: &[u8]) -> usize {
-    2 * name.len() + SUBSCRIPTION_BYTES
+/// The longest indexed part of a pattern.
+const HEAD_BYTES_MAX: usize = 64;
+
+/// The memory of a subscription. The broker and the client each store its name, and a pattern is also indexed.
+fn weight(topic: Topic, name: &[u8]) -> usize {
+    (2 * name.len() + SUBSCRIPTION_BYTES) * if topic == Topic::Pattern { 2 } else { 1 }
 }
 
-/// A message that is encoded at most once per protocol.
-struct Message<'a> {
-    kind: &'static str,
-    parts: &'a [&'a [u8]],
-    rendered: [Option<Vec<u8>>; 2],
+/// A prefix of every channel that a pattern matches.
+fn head(pattern: &[u8]) -> &[u8] {
+    let plain = pattern.iter().take(HEAD_BYTES_MAX).take_while(|byte| !b"*?[\\".contains(byte)).count();
+    &pattern[..plain]
 }
 
-impl<'a> Message<'a> {
-    fn new(kind: &'static str, parts: &'a [&'a [u8]]) -> Self {
-        Self { kind, parts, rendered: [None, None] }
-    }
-
-    /// Returns the number of receivers. A subscriber that exceeds its output limit is disconnected.
-    fn deliver<'c>(&mut self, clients: impl Iterator<Item = &'c Arc<Client>>) -> usize {
-        let mut receivers = 0;
-        for client in clients {
-            receivers += 1;
-            let protocol = client.protocol();
-            let (kind, parts) = (self.kind, self.parts);
-            let bytes = self.rendered[protocol as usize].get_or_insert_with(|| render(protocol, kind, parts));
-            if client.mailbox.waiting_bytes() + bytes.len() >= BEHIND_BYTES
-                && let [.., channel, _] = parts
-            {
-                client.meter.note_channel(channel, bytes.len());
-            }
-            client.deliver(bytes);
+/// Sends a message, which is encoded at most once per protocol. Returns the number of receivers. A subscriber that
+/// exceeds its output limit is disconnected.
+fn send<'c>(parts: &[&[u8]], clients: impl Iterator<Item = &'c Arc<Client>>) -> usize {
+    let mut encoded: [Option<Long>; 2] = [None, None];
+    let deliver = |client: &&Arc<Client>| {
+        let protocol = client.protocol();
+        let message = encoded[protocol as usize].get_or_insert_with(|| {
+            let mut message =
+                ReplyWriter::with_capacity(protocol, parts.iter().map(|it| it.len() + 24).sum());
+            message.push(parts.len());
+            parts.iter().for_each(|part| message.bulk(part));
+            message.take().into()
+        });
+        if client.mailbox.waiting_bytes() + message.len() >= BEHIND_BYTES {
+            client.meter.note_channel(parts[parts.len() - 2], message.len());
         }
-        receivers
-    }
+        client.deliver_shared(message);
+    };
+    clients.inspect(deliver).count()
 }
 
 /// Skips clients that are being closed. A killed client must disappear immediately, although its connection ends a
@@ -105,14 +110,6 @@ fn connected(subscribers: &Subscribers) -> impl Iterator<Item = &Arc<Client>> {
 
 fn any_host(subscribers: &Subscribers) -> Option<IpAddr> {
     connected(subscribers).next().map(|client| client.host())
-}
-
-fn render(protocol: Protocol, kind: &str, parts: &[&[u8]]) -> Vec<u8> {
-    let mut message = ReplyWriter::new(protocol);
-    message.push(parts.len() + 1);
-    message.bulk(kind);
-    parts.iter().for_each(|part| message.bulk(part));
-    message.take()
 }
 
 impl Broker {
@@ -153,16 +150,27 @@ impl Broker {
         if let Some(subscribers) = self.names(Topic::Channel).read().get(channel) {
             host = any_host(subscribers);
             let clients = connected(subscribers).filter(|client| wants(None, client));
-            receivers += Message::new("message", &[channel, payload]).deliver(clients);
+            receivers += send(&[b"message", channel, payload], clients);
         }
-        for (pattern, subscribers) in &*self.names(Topic::Pattern).read() {
+        let (patterns, heads) = (self.names(Topic::Pattern).read(), self.heads.read());
+        for pattern in prefixes_of(&heads, channel).flat_map(|(_, patterns)| patterns) {
             if glob::matches(pattern, channel) {
+                let subscribers = &patterns[pattern];
                 host = host.or_else(|| any_host(subscribers));
                 let clients = connected(subscribers).filter(|client| wants(Some(pattern), client));
-                receivers += Message::new("pmessage", &[pattern, channel, payload]).deliver(clients);
+                receivers += send(&[b"pmessage", pattern, channel, payload], clients);
             }
         }
         (receivers, host)
+    }
+
+    fn remove_from_heads(&self, pattern: &[u8]) {
+        if let Entry::Occupied(mut same) = self.heads.write().entry(head(pattern).into()) {
+            same.get_mut().retain(|other| **other != *pattern);
+            if same.get().is_empty() {
+                same.remove();
+            }
+        }
     }
 
     /// Limits keyspace notifications to the subscribers that may use their store. Only the first call counts.
@@ -172,12 +180,8 @@ impl Broker {
 
     /// Returns the number of receivers.
     pub fn publish_to_shard(&self, channel: &[u8], payload: &[u8]) -> usize {
-        let shards = self.names(Topic::Shard).read();
-        let receivers = shards
-            .get(channel)
-            .map_or(0, |all| Message::new("smessage", &[channel, payload]).deliver(connected(all)));
-        drop(shards);
-        self.count(receivers)
+        let deliver = |all| send(&[b"smessage", channel, payload], connected(all));
+        self.count(self.names(Topic::Shard).read().get(channel).map_or(0, deliver))
     }
 
     /// Publishes on this node and relays to the other nodes, if any. Returns the number of local receivers.
@@ -302,15 +306,11 @@ impl Subscriptions {
 
     /// Checks that the node has the memory for these subscriptions.
     pub fn admit<'n>(&self, topic: Topic, names: impl Iterator<Item = &'n [u8]>) -> Result<(), Refused> {
+        let weight = |name: &[u8]| weight(topic, name);
         let more = names.filter(|name| !self.names[topic as usize].contains(*name)).map(weight).sum();
         // The budget only checks whether the client holds more than `SMALL_BYTES_MAX`, so a partial sum is enough.
-        let own: usize = self
-            .names
-            .iter()
-            .flatten()
-            .take(SMALL_BYTES_MAX / SUBSCRIPTION_BYTES + 1)
-            .map(|name| weight(name))
-            .sum();
+        let own = self.names.iter().flatten().take(SMALL_BYTES_MAX / SUBSCRIPTION_BYTES + 1);
+        let own: usize = own.map(|name| weight(name)).sum();
         BUDGET.admit(Table::Subscriptions, self.broker.subscription_bytes(), more, own + more)
     }
 
@@ -319,9 +319,12 @@ impl Subscriptions {
         if self.names[topic as usize].insert(name.into()) {
             let mut names = self.broker.names(topic).write();
             let subscribers = names.entry(name.into()).or_default();
+            if topic == Topic::Pattern && subscribers.is_empty() {
+                self.broker.heads.write().entry(head(name).into()).or_default().push(name.into());
+            }
             subscribers.insert(self.client.id, Arc::clone(&self.client));
             self.is_unshared = self.broker.share(topic, name, subscribers.len());
-            self.broker.held_bytes.fetch_add(weight(name), Relaxed);
+            self.broker.held_bytes.fetch_add(weight(topic, name), Relaxed);
         }
         self.note(topic);
     }
@@ -364,13 +367,16 @@ impl Subscriptions {
     }
 
     fn leave(&mut self, topic: Topic, name: &[u8]) {
-        self.broker.held_bytes.fetch_sub(weight(name), Relaxed);
+        self.broker.held_bytes.fetch_sub(weight(topic, name), Relaxed);
         let mut names = self.broker.names(topic).write();
         if let Some(subscribers) = names.get_mut(name) {
             subscribers.remove(&self.client.id);
             self.is_unshared = self.broker.share(topic, name, subscribers.len());
             if subscribers.is_empty() {
                 names.remove(name);
+                if topic == Topic::Pattern {
+                    self.broker.remove_from_heads(name);
+                }
             }
         }
         if is_sparse(names.len(), names.capacity()) {
@@ -396,6 +402,8 @@ impl Drop for Subscriptions {
 
 #[cfg(test)]
 mod tests {
+    use hypercache_resp::Protocol;
+
     use super::*;
 
     fn client(id: u64) -> Arc<Client> {
@@ -415,8 +423,8 @@ mod tests {
         second.add(Topic::Channel, b"news");
         second.add(Topic::Pattern, b"n*");
         assert_eq!(broker.publish(b"news", b"hi"), 3);
-        assert_eq!(old.mailbox.take(), b"*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
-        let both = new.mailbox.take();
+        assert_eq!(old.mailbox.take().to_vec(), b"*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
+        let both = new.mailbox.take().to_vec();
         assert!(both.starts_with(b">3\r\n") && both.windows(8).any(|part| part == b"pmessage"));
         assert_eq!(broker.publish(b"other", b"hi"), 0);
         assert_eq!(broker.publish_to_shard(b"news", b"hi"), 0);
@@ -436,11 +444,13 @@ mod tests {
         assert_eq!((all.count(Topic::Channel), all.count(Topic::Shard)), (2, 1));
         assert_eq!(broker.active(Topic::Channel, Some(b"?")), [Box::from(*b"a")]);
         assert!(client.subscriptions.any());
-        assert_eq!(broker.held_bytes(), 3 * weight(b"a"));
+        assert_eq!(broker.held_bytes(), 4 * weight(Topic::Channel, b"a"));
         drop(all);
         assert_eq!(broker.held_bytes(), 0);
         assert!(!client.subscriptions.any());
-        assert!(TOPICS.iter().all(|topic| broker.count_active(*topic) == 0));
+        assert!(
+            TOPICS.iter().all(|topic| broker.count_active(*topic) == 0) && broker.heads.read().is_empty()
+        );
     }
 
     #[test]

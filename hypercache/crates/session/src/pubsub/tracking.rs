@@ -22,8 +22,9 @@ use hypercache_config::setting::Slot;
 use hypercache_store::Registry;
 use parking_lot::Mutex;
 
+use crate::pubsub::prefixes::prefixes_of;
 use crate::pubsub::relay::{KeyEvent, Relay};
-use crate::pubsub::tracking::message::Invalid;
+use crate::pubsub::tracking::message::Invalidation;
 use crate::pubsub::tracking::table::{KEYS_MAX, Readers, Table};
 use crate::tracking_mode::Mode;
 use crate::{Client, Clients};
@@ -55,6 +56,13 @@ struct State {
     table: Table,
     /// The broadcast prefixes, each with the IDs of its clients.
     prefixes: BTreeMap<Box<[u8]>, BTreeSet<u64>>,
+}
+
+impl State {
+    fn tracker(&self, id: u64) -> Option<(&Client, Mode)> {
+        let client = &self.trackers.get(&id)?.client;
+        Some((client, client.tracking.mode()?))
+    }
 }
 
 #[derive(Debug)]
@@ -208,12 +216,12 @@ impl Tracking {
 
     /// `by` is the client that has changed the key, or else whose read has evicted it from the table.
     fn send_invalidations(&self, state: &State, readers: &Readers, key: &[u8], by: u64, is_change: bool) {
-        for tracker in readers.iter().filter_map(|id| state.trackers.get(id)) {
-            let Some(mode) = tracker.client.tracking.mode() else { continue };
-            if mode.broadcast || mode.no_loop && is_change && tracker.client.id == by {
-                continue;
+        let keys = [key];
+        let message = Invalidation::new(Some(&keys), by);
+        for (client, mode) in readers.iter().filter_map(|id| state.tracker(*id)) {
+            if !(mode.broadcast || mode.no_loop && is_change && client.id == by) {
+                message.send(&self.clients, client, mode.redirect);
             }
-            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::Keys(&[key]), by);
         }
     }
 
@@ -227,10 +235,9 @@ impl Tracking {
     pub fn invalidate_all_here(&self, by: u64) {
         let mut state = self.state.lock();
         let old_table = std::mem::take(&mut state.table);
-        for tracker in state.trackers.values() {
-            if let Some(mode) = tracker.client.tracking.mode() {
-                message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All, by);
-            }
+        let message = Invalidation::new(None, by);
+        for (client, mode) in state.trackers.keys().filter_map(|id| state.tracker(*id)) {
+            message.send(&self.clients, client, mode.redirect);
         }
         drop(state);
         drop(old_table);
@@ -238,10 +245,8 @@ impl Tracking {
 
     /// Flushes the cache of the client with this id.
     pub fn invalidate_all_for(&self, client: u64) {
-        if let Some(tracker) = self.state.lock().trackers.get(&client)
-            && let Some(mode) = tracker.client.tracking.mode()
-        {
-            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All, 0);
+        if let Some((client, mode)) = self.state.lock().tracker(client) {
+            Invalidation::new(None, 0).send(&self.clients, client, mode.redirect);
         }
     }
 
@@ -265,21 +270,20 @@ impl Tracking {
         // If a key has changed several times, the last change counts.
         let last: BTreeMap<&[u8], u64> = changes.iter().map(|(key, by)| (&**key, *by)).collect();
         let (state, author) = (self.state.lock(), changes.iter().map(|(_, by)| *by).max().unwrap_or(0));
-        for (prefix, ids) in &state.prefixes {
-            let matching = || last.range(&**prefix..).take_while(|(key, _)| key.starts_with(prefix));
+        let matched: BTreeMap<_, _> = last.keys().flat_map(|key| prefixes_of(&state.prefixes, key)).collect();
+        for (prefix, ids) in matched {
+            let matching = || last.range(prefix..).take_while(|(key, _)| key.starts_with(prefix));
             let all: Vec<&[u8]> = matching().map(|(key, _)| *key).collect();
-            for tracker in ids.iter().filter_map(|id| state.trackers.get(id)) {
-                let Some(mode) = tracker.client.tracking.mode() else { continue };
-                let of_others: Vec<&[u8]>;
-                let keys = if mode.no_loop {
-                    of_others =
-                        matching().filter(|(_, by)| **by != tracker.client.id).map(|(key, _)| *key).collect();
-                    &of_others
-                } else {
-                    &all
-                };
-                if !keys.is_empty() {
-                    message::send(&self.clients, &tracker.client, mode.redirect, Invalid::Keys(keys), author);
+            let message = Invalidation::new(Some(&all), author);
+            for (client, mode) in ids.iter().filter_map(|id| state.tracker(*id)) {
+                if !(mode.no_loop && matching().any(|(_, by)| *by == client.id)) {
+                    message.send(&self.clients, client, mode.redirect);
+                    continue;
+                }
+                let of_others: Vec<_> =
+                    matching().filter(|(_, by)| **by != client.id).map(|(key, _)| *key).collect();
+                if !of_others.is_empty() {
+                    Invalidation::new(Some(&of_others), author).send(&self.clients, client, mode.redirect);
                 }
             }
         }

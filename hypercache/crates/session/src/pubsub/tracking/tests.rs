@@ -47,7 +47,7 @@ impl World {
 
 /// A client's pending messages, each with its parts joined by spaces.
 fn pending_messages(registration: &Registration) -> Vec<String> {
-    let (mut bytes, mut messages) = (registration.client().mailbox.take(), Vec::new());
+    let (mut bytes, mut messages) = (registration.client().mailbox.take().to_vec(), Vec::new());
     while let Some((frame, used)) = decode(&bytes, &FrameLimits::default()).unwrap() {
         messages.push(text(&frame));
         bytes.drain(..used);
