@@ -97,6 +97,23 @@ fn a_replica_answers_like_its_leader() {
 }
 
 #[test]
+fn a_replica_counts_every_acknowledged_write() {
+    let cluster = builder().start();
+    let [leader, replica, _] = roles(&cluster).map(|at| &cluster[at]);
+    assert_eq!(read_locally(replica, "DBSIZE"), "0");
+    let mut clients = [leader.client(), replica.client()];
+    for keys in 1..100 {
+        pipeline(&mut clients[keys % 2], &[format!("SET {keys} v")]);
+        let replies =
+            pipeline(&mut clients[1], &["INFO keyspace", "SET x v", "DBSIZE", "DEL x"].map(String::from));
+        assert!(
+            replies[0].contains(&format!("keys={keys},")) && replies[2] == (keys + 1).to_string(),
+            "{replies:?}"
+        );
+    }
+}
+
+#[test]
 fn reads_at_a_replica_count_at_the_leader() {
     let cluster = builder().start();
     let [leader, replica, _] = roles(&cluster).map(|node| &cluster[node]);

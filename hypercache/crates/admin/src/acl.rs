@@ -3,18 +3,15 @@
 mod reports;
 pub mod revocation;
 
-use std::sync::Arc;
-
 use hypercache_command::args::integer;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Run, Secrets, Spec, Tip};
 use hypercache_command::{Flow, ReplyError};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::selector::has_blanks;
-use hypercache_security::acl::{Denial, Scope, access, categories, file};
+use hypercache_security::acl::{Denial, Scope, access, categories};
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_security::home::Home;
-use hypercache_session::{Client, Session};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::{UsersFileFailed, UsersLoaded};
 
@@ -161,7 +158,7 @@ fn users(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
 
 fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let everyone = cx.node.authenticator.users.everyone();
-    reply.strings(everyone.iter().map(|(name, user)| file::line(name, &user.account)));
+    reply.strings(everyone.values().map(|user| user.line()));
     Ok(Flow::Continue)
 }
 
@@ -185,12 +182,6 @@ pub fn deletable(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
 /// `ACL SETUSER` and `ACL DELUSER`, which are the same edits on a standalone node as in a cluster.
 fn edit_users(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     shared_state::run(cx.call, cx.session, cx.node, reply)
-}
-
-/// Disconnects the clients of these users.
-fn disconnect(names: &[Arc<str>], session: &Session, node: &NodeState) -> Flow {
-    let is_victim = |client: &Arc<Client>| client.user().is_some_and(|user| names.contains(&user));
-    client::disconnect(&Vec::from_iter(node.clients.all().into_iter().filter(is_victim)), session)
 }
 
 fn generate_password(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -259,8 +250,8 @@ fn load(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let gone = with_file(&Editor::of(session), node, || node.authenticator.load())?;
     let (user, client) = (session.user_name().unwrap_or(DEFAULT_USER), session.client.address);
     UsersLoaded { count: node.authenticator.users.everyone().len(), user, client }.emit();
-    let names: Vec<Arc<str>> = gone.iter().map(|user| Arc::clone(user.identity.name())).collect();
-    let flow = disconnect(&names, session, node);
+    let flow =
+        client::disconnect(&node.clients.matching(|it| it.has_user(|user| gone.contains_key(user))), session);
     reply.ok();
     Ok(flow)
 }

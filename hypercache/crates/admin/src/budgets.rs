@@ -46,9 +46,11 @@ impl BudgetCheck {
         };
         let has_budgets =
             registry.budgets().configured_bytes > 0 || stores.iter().any(|it| it.max_memory > 0);
+        let limit =
+            (has_budgets && (limit != NodeLimit::Same || stores.iter().any(matters))).then_some(limit);
         Self {
-            stores: stores.iter().map(Rules::of).collect(),
-            limit: (has_budgets && (limit != NodeLimit::Same || stores.iter().any(matters))).then_some(limit),
+            stores: stores.iter().filter(|_| limit.is_some()).map(Rules::of).collect(),
+            limit,
             keeps_data: Arc::strong_count(&registry.replacing) == 1,
         }
     }

@@ -2,12 +2,11 @@
 
 mod docs;
 mod keys;
-mod tips;
 
 use std::iter::once;
 use std::sync::{LazyLock, OnceLock};
 
-use hypercache_command::spec::{Flags, Keys, Run, Secrets, Spec, Tip};
+use hypercache_command::spec::{Flags, Keys, Route, Run, Secrets, Spec, Tip};
 use hypercache_command::table::table;
 use hypercache_command::{Command, Flow, Names, ReplyError, error};
 use hypercache_command_dispatch::modules;
@@ -74,9 +73,9 @@ const WRONG_ARGUMENTS: ReplyError = ReplyError::err("Invalid arguments specified
 
 /// `COMMAND`: the same as `COMMAND INFO` for all commands.
 fn all(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let names = cx.node.names_for(cx.session);
+    let (names, is_merging) = (cx.node.names_for(cx.session), is_merging(cx));
     reply.array(names.enabled().count());
-    names.enabled().for_each(|command| describe(cx, command, reply));
+    names.enabled().for_each(|command| describe(is_merging, command, reply));
     Ok(Flow::Continue)
 }
 
@@ -93,7 +92,7 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     reply.array(names.len());
     for name in names.iter() {
         match cx.node.names_for(cx.session).find(name) {
-            Some(command) => describe(cx, command, reply),
+            Some(command) => describe(is_merging(cx), command, reply),
             None => reply.null(),
         }
     }
@@ -113,24 +112,41 @@ fn docs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     Ok(Flow::Continue)
 }
 
-/// Writes a command's description, from a cache unless it has tips or subcommands. Tips depend on the connection.
-fn describe(cx: &Context<'_>, command: &Command, reply: &mut ReplyWriter) {
-    type ByProtocol = [OnceLock<Box<[u8]>>; 2];
-    static CACHE: LazyLock<Vec<ByProtocol>> =
-        LazyLock::new(|| vec![ByProtocol::default(); table().all().len()]);
-    if !command.spec.tips.is_empty() || !command.spec.subcommands.is_empty() {
-        return write_description(cx, command, reply);
+/// By command ID, a part of a reply that is encoded once for each protocol.
+struct Cache(LazyLock<Vec<ByProtocol>>);
+type ByProtocol = [OnceLock<Box<[u8]>>; 2];
+
+impl Cache {
+    const fn new() -> Self {
+        Self(LazyLock::new(|| vec![Default::default(); table().all().len()]))
     }
-    let protocol = reply.protocol();
-    reply.raw(CACHE[usize::from(command.id)][usize::from(protocol == Protocol::Resp3)].get_or_init(|| {
-        let mut encoded = ReplyWriter::new(protocol);
-        write_description(cx, command, &mut encoded);
-        encoded.bytes().into()
-    }));
+
+    fn write(&self, command: &Command, reply: &mut ReplyWriter, encode: impl FnOnce(&mut ReplyWriter)) {
+        let protocol = reply.protocol();
+        reply.raw(self.0[usize::from(command.id)][usize::from(protocol == Protocol::Resp3)].get_or_init(
+            || {
+                let mut encoded = ReplyWriter::new(protocol);
+                encode(&mut encoded);
+                encoded.bytes().into()
+            },
+        ));
+    }
+}
+
+/// Writes a command's description, whose tips depend on `is_merging`.
+fn describe(is_merging: bool, command: &Command, reply: &mut ReplyWriter) {
+    static CACHES: [Cache; 2] = [Cache::new(), Cache::new()];
+    CACHES[usize::from(is_merging)]
+        .write(command, reply, |reply| write_description(is_merging, command, reply));
+}
+
+/// Whether one node's reply to this connection covers the whole store.
+fn is_merging(cx: &Context<'_>) -> bool {
+    cx.node.router.as_ref().is_some_and(|router| !router.redirects(cx.session.store))
 }
 
 /// Writes ten elements: name, arity, flags, first key, last key, step, categories, tips, key specs and subcommands.
-fn write_description(cx: &Context<'_>, command: &Command, reply: &mut ReplyWriter) {
+fn write_description(is_merging: bool, command: &Command, reply: &mut ReplyWriter) {
     let spec = command.spec;
     reply.array(10);
     reply.bulk(command.lower_name());
@@ -139,16 +155,18 @@ fn write_description(cx: &Context<'_>, command: &Command, reply: &mut ReplyWrite
     keys::write_positions(command, reply);
     let categories = spec.categories();
     words(CATEGORIES.iter().filter(|name| categories.contains(name)).map(|name| format!("@{name}")), reply);
-    let tips: Vec<_> = tips::of(cx, command).collect();
+    // With a policy, a client would ask every node, and count each key several times.
+    let is_merged = is_merging && matches!(spec.answered_by(), Route::Holders(_) | Route::Scan);
+    let tips = Vec::from_iter(spec.tips.iter().filter(|tip| !is_merged || !tip.is_policy()));
     reply.set(tips.len());
-    tips.iter().for_each(|tip| reply.bulk(tip));
+    tips.iter().for_each(|tip| reply.bulk(tip.name()));
     keys::write_specifications(command, reply);
     let subcommands: Vec<&Command> = table().subcommands_of(command).collect();
     if subcommands.is_empty() {
         reply.set(0);
     } else {
         reply.array(subcommands.len());
-        subcommands.into_iter().for_each(|subcommand| describe(cx, subcommand, reply));
+        subcommands.into_iter().for_each(|subcommand| describe(is_merging, subcommand, reply));
     }
 }
 

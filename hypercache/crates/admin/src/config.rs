@@ -29,6 +29,8 @@ pub(super) mod values;
 
 use hypercache_command::spec::{Flags, Group, Positions, Secrets, Spec, StoreAccess, Tip};
 use hypercache_command::{Flow, ReplyError};
+use hypercache_config::Config;
+#[cfg(test)]
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED};
 use hypercache_data::value::glob;
 use hypercache_redis_link::parity::{CLIENTS_CEILING, UNSAVED_USERS, configured_parameters};
@@ -84,89 +86,88 @@ const CONFIG: &[Spec] = &[
 
 /// The prefix of the parameters that expose HyperCache's own startup configuration.
 const OWN_PREFIX: &str = "hypercache.";
+/// The prefix of the values that some parameters have after a restart.
+const RESTART_PREFIX: &str = "hypercache.restart.";
 
 const NO_FILE: ReplyError = ReplyError::err("The server is running without a config file");
 
 /// `CONFIG GET`. Returns each matching parameter once.
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let node = cx.node;
-    let patterns = args.from(2);
-    let found = if patterns.len() == 1 && !may_match_own(&patterns[0]) {
-        Vec::from_iter(Known::find(&patterns[0], node))
-    } else {
-        matching(patterns, node)
-    };
-    let viewer = node.viewer(cx.session);
-    reply.map(found.len());
-    for known in found {
-        reply.bulk(known.name().as_bytes());
-        reply.bulk(prefixes::visible(known.name(), known.value(node), &viewer));
-    }
-    Ok(Flow::Continue)
-}
-
-fn matching(patterns: Args<'_>, node: &NodeState) -> Vec<Known> {
+    let (node, patterns) = (cx.node, args.from(2));
     let (globs, names): (Vec<_>, Vec<_>) = patterns.iter().partition(|pattern| is_glob(pattern));
     let called = |name: &str| names.iter().any(|called| called.eq_ignore_ascii_case(name.as_bytes()));
     let wanted = |name: &str| {
         called(name) || globs.iter().any(|pattern| glob::matches_ignoring_case(pattern, name.as_bytes()))
     };
-    let real = parameters::all().filter(|parameter| wanted(parameter.name)).map(Known::Real);
-    let unsupported = UNSUPPORTED
-        .iter()
-        .filter(|unsupported| wanted(unsupported.name) && (!unsupported.hidden || called(unsupported.name)));
-    let mut found: Vec<Known> = real.chain(unsupported.map(Known::Unsupported)).collect();
-    found.extend(IGNORED.iter().filter(|parameter| wanted(parameter.name)).map(Known::Ignored));
-    if patterns.iter().any(may_match_own) {
-        let own = own(node).into_iter().filter(|(name, _)| wanted(name));
-        found.extend(own.map(|(name, value)| Known::Own(name, value)));
+    let is_hidden = |known: &Known| matches!(known, Known::Unsupported(it) if it.hidden && !called(it.name));
+    let found: Vec<_> = match (&names[..], &globs[..]) {
+        ([name], []) => Known::find(name, node).into_iter().collect(),
+        _ => Known::all().filter(|known| wanted(known.name()) && !is_hidden(known)).collect(),
+    };
+    let is_search = patterns.len() > 1 || names.is_empty();
+    let own = if is_search && patterns.iter().any(may_match_own) { own(node, &wanted) } else { Vec::new() };
+    let viewer = node.viewer(cx.session);
+    reply.map(found.len() + own.len());
+    for (name, value) in found.iter().map(|known| (known.name(), known.value(node))).chain(own) {
+        reply.bulk(name);
+        reply.bulk(prefixes::visible(name, value, &viewer));
     }
-    found
+    Ok(Flow::Continue)
 }
 
-/// Whether the pattern could match a `hypercache.*` parameter. If not, serializing the configuration is skipped.
+/// Whether the pattern could match a `hypercache.*` parameter.
 fn may_match_own(pattern: &[u8]) -> bool {
-    let own = pattern
-        .get(..OWN_PREFIX.len())
-        .is_some_and(|start| start.eq_ignore_ascii_case(OWN_PREFIX.as_bytes()));
-    own || is_glob(pattern)
+    let literal = pattern.iter().take_while(|byte| !is_glob(&[**byte]));
+    literal.zip(OWN_PREFIX.bytes()).all(|(byte, own)| byte.eq_ignore_ascii_case(&own))
 }
 
 fn is_glob(pattern: &[u8]) -> bool {
     pattern.iter().any(|byte| b"*?[\\".contains(byte))
 }
 
-/// The configuration, flattened to keys and values. Passwords are omitted.
-fn own(node: &NodeState) -> Vec<(String, String)> {
-    let document = serde_saphyr::from_str::<serde_json::Value>(&node.config.to_yaml());
+/// The `hypercache.*` parameters that are wanted, with their values.
+fn own<'a>(node: &'a NodeState, is_wanted: &dyn Fn(&str) -> bool) -> Vec<(&'a str, String)> {
+    let value = |name: &str, configured: &String| match name {
+        CLIENTS_CEILING => node.settings.connections_ceiling().to_string(),
+        UNSAVED_USERS => unsaved_users(node),
+        _ => {
+            let stored = name.strip_prefix(RESTART_PREFIX).filter(|_| node.overrides.are_stored());
+            let known = stored.and_then(|name| Known::declared(name.as_bytes()));
+            known.map_or_else(|| configured.clone(), |it| it.value(node))
+        }
+    };
+    let all = node.overrides.flattened.get_or_init(|| flattened(&node.config)).iter();
+    all.filter(|(name, _)| is_wanted(name))
+        .map(|(name, configured)| (&**name, value(name, configured)))
+        .collect()
+}
+
+/// The names of the `hypercache.*` parameters, with the values that the configuration gives them. Passwords are omitted.
+fn flattened(config: &Config) -> Vec<(String, String)> {
+    let document = serde_saphyr::from_str::<serde_json::Value>(&config.to_yaml());
     let mut found = Vec::new();
     let root = document.expect("the serialized configuration is valid YAML");
     flatten(OWN_PREFIX.trim_end_matches('.'), root, &mut found);
-    let cluster = &node.config.cluster;
-    if cluster.replication_factor.is_none() {
+    if config.cluster.replication_factor.is_none() {
         // The document omits this key, because it is derived from `cluster.expect`.
-        let factor = cluster.default_replication_factor().to_string();
+        let factor = config.cluster.default_replication_factor().to_string();
         found.push((format!("{OWN_PREFIX}cluster.replication_factor"), factor));
     }
-    found.extend(at_restart(node));
-    found.push((CLIENTS_CEILING.to_owned(), node.settings.connections_ceiling().to_string()));
+    let at_restart = configured_parameters(config).into_iter();
+    found.extend(at_restart.map(|(name, value)| (format!("{RESTART_PREFIX}{name}"), value)));
+    found.extend([UNSAVED_USERS, CLIENTS_CEILING].map(|name| (name.to_owned(), String::new())));
     found
 }
 
-/// The values that some parameters have after a restart, and the users that a restart would change or remove.
-fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
+/// The users that a restart would change or remove.
+fn unsaved_users(node: &NodeState) -> String {
+    if node.cluster.is_some() || node.overrides.are_stored() && node.authenticator.file().is_none() {
+        return String::new();
+    }
     let (users, saved) = (node.authenticator.users.everyone(), node.authenticator.configured());
-    let is_stored = node.overrides.are_stored();
-    let stores_users = node.cluster.is_some() || is_stored && node.authenticator.file().is_none();
-    let unsaved = users
-        .iter()
-        .filter(|(name, user)| !stores_users && saved.get(*name).is_none_or(|it| it.account != user.account));
-    let unsaved = (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" "));
-    let parameters = configured_parameters(&node.config).into_iter().map(move |(name, configured)| {
-        let present = Known::declared(name.as_bytes()).filter(|_| is_stored).map(|it| it.value(node));
-        (format!("{OWN_PREFIX}restart.{name}"), present.unwrap_or(configured))
-    });
-    parameters.chain([unsaved])
+    let unsaved =
+        users.iter().filter(|(name, user)| saved.get(*name).is_none_or(|it| it.account != user.account));
+    Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" ")
 }
 
 fn flatten(path: &str, value: serde_json::Value, found: &mut Vec<(String, String)>) {

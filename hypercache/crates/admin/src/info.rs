@@ -1,6 +1,5 @@
 //! `INFO`.
 
-mod blocked;
 pub(crate) mod census;
 mod commands;
 pub(crate) mod keyspace;
@@ -15,6 +14,7 @@ use std::fmt::Write;
 pub use census::CensusResponder;
 use hypercache_command::Flow;
 use hypercache_command::spec::{Flags, Spec, Tip};
+use hypercache_resp::info::{number_line, text_line};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::Session;
 pub use measurements::{Memory, client_bytes};
@@ -46,22 +46,19 @@ impl Page {
     }
 
     fn line(&mut self, key: &str, value: impl FieldValue) {
-        self.text.push_str(key);
-        self.text.push(':');
-        value.append_to(&mut self.text);
-        self.text.push_str("\r\n");
+        value.append_to(&mut self.text, key);
     }
 }
 
 /// The value of a line. `Display` takes several times as long for a number.
 trait FieldValue {
-    fn append_to(self, text: &mut String);
+    fn append_to(self, text: &mut String, key: &str);
 }
 
 macro_rules! field_value {
-    ($($kind:ty),* => |$value:ident, $text:ident| $append:expr) => {
+    ($($kind:ty),* => |$text:ident, $key:ident, $value:ident| $append:expr) => {
         $(impl FieldValue for $kind {
-            fn append_to(self, $text: &mut String) {
+            fn append_to(self, $text: &mut String, $key: &str) {
                 let $value = self;
                 $append;
             }
@@ -69,9 +66,10 @@ macro_rules! field_value {
     };
 }
 
-field_value!(u8, u16, u32, u64, u128, usize, i32, i64 => |number, text| text.push_str(itoa::Buffer::new().format(number)));
-field_value!(&str, String, &String => |words, text| text.push_str(words.as_ref()));
-field_value!(std::fmt::Arguments<'_> => |parts, text| text.write_fmt(parts).expect("writing to a string does not fail"));
+field_value!(u8, u16, u32, u64, usize => |text, key, number| number_line(text, key, number as u64));
+field_value!(u128, i32, i64 => |text, key, number| text_line(text, key, itoa::Buffer::new().format(number)));
+field_value!(&str, String, &String => |text, key, words| text_line(text, key, AsRef::<str>::as_ref(&words)));
+field_value!(std::fmt::Arguments<'_> => |text, key, parts| write!(text, "{key}:{parts}\r\n").expect("writing to a string does not fail"));
 
 /// Computed when a section first needs it.
 type Lazy<'a, T> = LazyCell<T, Box<dyn FnOnce() -> T + 'a>>;

@@ -134,7 +134,7 @@ fn histogram(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> O
     let named = args.from(2);
     let counts = cx.node.statistics.counts(Counts::default().with_commands(&cx.node.telemetry));
     let of = |command: &Command| {
-        let counts = counts.by_command.get(usize::from(command.id))?;
+        let counts = counts.by_command.get(&usize::from(command.id))?;
         let tracked = cx.node.profiler.latency.tracking() && counts.execution.count() > 0;
         tracked.then(|| (command.lower_name(), counts.execution.clone()))
     };

@@ -51,7 +51,7 @@ const CLIENT_BYTES: u64 = 200 << 10;
 /// `MEMORY STATS`, with Redis's field names. Fields that do not apply are omitted or 0.
 fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (session, node) = (&*cx.session, cx.node);
-    let memory = Memory::read();
+    let (memory, areas) = Memory::read(node);
     let used = memory.used;
     let peak = node.statistics.memory_peak(used);
     let dataset = node.registry.used_bytes().min(used);
@@ -60,7 +60,6 @@ fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     stores.retain(|store| store.census().keys > 0);
     let keys: usize = node.registry.all().map(|store| store.census().keys).sum();
     let scripts = node.scripting.census();
-    let (areas, _) = node.accounting.read_recent();
     let percent = |part: u64, total: u64| if total == 0 { 0.0 } else { 100.0 * part as f64 / total as f64 };
     reply.map(34 + stores.len());
     reply.field("peak.allocated").number(peak);
@@ -117,7 +116,7 @@ fn ratio(larger: u64, smaller: u64) -> f64 {
 }
 
 fn doctor(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let memory = Memory::read();
+    let (memory, _) = Memory::read(cx.node);
     let peak = cx.node.statistics.memory_peak(memory.used);
     let clients = cx.node.clients.len().max(1) as u64;
     let held = cx.node.clients.pool.held_bytes() as u64;

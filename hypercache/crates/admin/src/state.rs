@@ -15,8 +15,9 @@ use hypercache_persistence::{OpenParams, RecoveryError};
 use hypercache_persistence_files::Manifest;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_redis_link::RedisReplication;
+use hypercache_session::Session;
 use hypercache_session::pubsub::{Broker, Notifier};
-use hypercache_session::{Client, Session};
+use hypercache_session::tally::Tally;
 use hypercache_store::eviction::Evictor;
 use hypercache_store::{Store, compression, diagnostics};
 use hypercache_system::background::Yielder;
@@ -116,10 +117,15 @@ impl NodeState {
         compression::report(&self.registry, &self.telemetry);
         yielder.step();
         self.limit_clients();
+        let (mut input, mut output) = (0, 0);
         for client in self.clients.in_any_order() {
             yielder.step();
             client.check_output();
+            let held = client.memory();
+            (input, output) =
+                (input.max(client.traffic().query_bytes), output.max(held.unsent + held.mailbox));
         }
+        *self.statistics.largest_buffers.lock() = (input, output);
     }
 
     /// The counters of `INFO` since the start, without the per-command counters.
@@ -135,7 +141,7 @@ impl NodeState {
             admitted: self.clients.admitted(),
             refused: self.clients.refused(),
             lazily_freed: self.disposal.freed_objects(),
-            by_command: Vec::new(),
+            by_command: Default::default(),
         }
     }
 
@@ -209,8 +215,14 @@ impl NodeState {
 
     /// How many clients wait for keys or replicas.
     pub fn blocked_here(&self) -> usize {
-        let waits = |client: &Arc<Client>| client.parked().is_some_and(|parked| parked.waits_for_replicas());
-        self.waiters.len() + self.clients.in_any_order().iter().filter(|client| waits(client)).count()
+        self.waiters.len() + self.clients.pool.tally(Tally::Waits)
+    }
+
+    /// As `blocked_here`, plus the clients that `CLIENT PAUSE` holds, and those that are blocked on another node.
+    pub fn blocked_clients(&self) -> usize {
+        let elsewhere = self.router.as_ref().map_or(0, |router| router.clients_blocked_elsewhere());
+        let waits = self.clients.pool.tally(Tally::ForwardedWaits);
+        self.blocked_here() + self.pause.held_clients() + elsewhere + waits
     }
 
     /// Recomputes the memory limit for all clients together, and evicts clients that exceed it.

@@ -26,15 +26,15 @@ pub struct Counts {
     pub refused: u64,
     /// Values that were freed in the background.
     pub lazily_freed: u64,
-    /// Indexed by command ID. Empty unless `with_commands` was called. A reset affects only the figures that `INFO` shows.
-    pub by_command: Vec<CommandTotals>,
+    /// By command ID. Empty unless `with_commands` was called. A reset affects only the figures that `INFO` shows.
+    pub by_command: BTreeMap<usize, CommandTotals>,
 }
 
 impl Counts {
     /// Adds the per-command counters, which are much slower to read than the others.
     #[must_use]
     pub fn with_commands(self, telemetry: &Telemetry) -> Self {
-        Self { by_command: telemetry.meters().totals().by_command, ..self }
+        Self { by_command: telemetry.meters().called(), ..self }
     }
 
     fn since(mut self, base: &Self) -> Self {
@@ -63,7 +63,8 @@ impl Counts {
             *now = now.saturating_sub(before);
         }
         subtract_errors(&mut self.sums.errors, &base.sums.errors);
-        for (now, before) in self.by_command.iter_mut().zip(&base.by_command) {
+        for (command, before) in &base.by_command {
+            let Some(now) = self.by_command.get_mut(command) else { continue };
             now.calls = now.calls.saturating_sub(before.calls);
             now.failed = now.failed.saturating_sub(before.failed);
             now.refused = now.refused.saturating_sub(before.refused);
@@ -100,6 +101,8 @@ pub struct Statistics {
     samples: Mutex<VecDeque<(Instant, Sums)>>,
     /// The bytes, and the Unix time in seconds.
     memory_peak: Mutex<(u64, u64)>,
+    /// The largest input and output buffers of any client at the last tick, in bytes.
+    pub(crate) largest_buffers: Mutex<(u64, usize)>,
     /// The first sample of used memory.
     startup: OnceLock<u64>,
 }
@@ -180,19 +183,19 @@ mod tests {
         let statistics = Statistics::default();
         let mut now = commands(5);
         now.sums.errors.insert("ERR", 2);
-        now.by_command = vec![CommandTotals { calls: 5, failed: 2, ..CommandTotals::default() }];
-        now.by_command[0].execution.buckets[3] = 5;
+        now.by_command = [(0, CommandTotals { calls: 5, failed: 2, ..CommandTotals::default() })].into();
+        now.by_command.get_mut(&0).unwrap().execution.buckets[3] = 5;
         assert_eq!(statistics.counts(now.clone()), now);
         statistics.reset(now.clone());
         let zero = statistics.counts(now.clone());
         assert_eq!(
-            (zero.sums.commands, zero.sums.errors.len(), zero.by_command[0].execution.count()),
+            (zero.sums.commands, zero.sums.errors.len(), zero.by_command[&0].execution.count()),
             (0, 0, 0)
         );
         now.sums.commands = 9;
         now.sums.errors.insert("ERR", 3);
         let after = statistics.counts(now);
-        assert_eq!((after.sums.commands, after.sums.errors["ERR"], after.by_command[0].calls), (4, 1, 0));
+        assert_eq!((after.sums.commands, after.sums.errors["ERR"], after.by_command[&0].calls), (4, 1, 0));
     }
 
     #[test]

@@ -445,6 +445,10 @@ impl Streams for Replication {
         self.time_of_read(partition, hash, now)
     }
 
+    fn has_confirmed_writes(&self, partition: Partition, now: Instant) -> bool {
+        self.leads_or_has_lease(partition, now)
+    }
+
     fn note_replica_read(&self, partition: Partition, store: &Store, key: &[u8], read: Read) {
         self.queue_read(partition, store, key, read);
     }

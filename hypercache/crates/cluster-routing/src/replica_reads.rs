@@ -72,7 +72,7 @@ impl Router {
             return Ok(Ok(held));
         }
         // The leader must see a tracked read, to invalidate it later.
-        if !matches!(kind, ReadKind::Access | ReadKind::Inspection)
+        if matches!(kind, ReadKind::LeaderOnly | ReadKind::Statistics)
             || session.client.tracking.mode().is_some()
             || self.check_leader_not_busy(call, session).is_err()
         {

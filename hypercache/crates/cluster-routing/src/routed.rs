@@ -225,6 +225,12 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         if call.command.read_kind == ReadKind::Other {
+            if call.command.name == "DBSIZE"
+                && !session.redirected()
+                && let Ok(outcome) = router.serve_read(&self.inner, call, session, reply)
+            {
+                return outcome;
+            }
             return self.forward(router, plan, call, session, reply);
         }
         let reason = match refusal.map_or_else(|| router.serve_read(&self.inner, call, session, reply), Err) {

@@ -99,6 +99,9 @@ impl Engine {
             let place = Place { store: store.index(), shard: store.keyspace().shard_of(hash), hash };
             only = [Key { bytes, place, is_found: false }];
             &mut only[..]
+        } else if call.command.name == "DBSIZE" && registry.has_confirmed_writes(store, Instant::now()) {
+            reply.count(store.keyspace().keys_where(|_| true));
+            return Ok(Ok(Execution { on_replica: true, ..Execution::default() }));
         } else {
             let _impatience = impatience(session);
             several = lock_keys(streams, call, (registry, store), &mut context)?;

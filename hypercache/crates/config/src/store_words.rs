@@ -55,6 +55,9 @@ impl Store {
 
     /// Applies a change that is meant for all numbered databases. The database's own settings stay.
     pub fn change_unless_own(&mut self, change: impl FnOnce(&mut Self)) {
+        if self.own.is_empty() {
+            return change(self);
+        }
         let before = self.clone();
         change(self);
         let mut own = before.words_unlike(self);

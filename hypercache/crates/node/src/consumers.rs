@@ -20,9 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// connections for up to `GRACE`. Returns immediately if no client has used such a command.
 pub async fn stop(state: &NodeState) {
     state.pause.refuse_consumers();
-    let counts = state.counts().with_commands(&state.telemetry).by_command;
-    let has_served =
-        table().all().iter().zip(counts).any(|(command, it)| is_consumer(command.spec) && it.calls > 0);
+    let has_served = state.telemetry.meters().called().keys().any(|id| is_consumer(table().all()[*id].spec));
     if !end_waits(state) && !has_served {
         return;
     }

@@ -6,6 +6,7 @@
 pub mod args;
 pub mod cursor;
 pub mod frame;
+pub mod info;
 pub mod number;
 pub mod reply;
 pub mod request;

@@ -12,6 +12,7 @@ mod flushing;
 mod indexes;
 pub mod log;
 pub mod password;
+mod pattern_index;
 pub mod selector;
 pub mod stores;
 pub mod users;

@@ -25,7 +25,7 @@ use hypercache_telemetry::events::security::{AuthenticationFailed, CommandDenied
 
 use crate::acl::log::{AclLog, DenialContext, Reason};
 use crate::acl::users::Everyone;
-use crate::acl::{Account, Denial, Scope, Selector, User, Users, access, file};
+use crate::acl::{Account, Denial, Scope, Selector, Users, access, file};
 use crate::attempts::Attempts;
 use crate::catch_up::CatchUp;
 
@@ -238,7 +238,7 @@ impl Authenticator {
     pub fn with_users(self, accounts: Vec<(String, Account)>, all_channels: bool) -> Self {
         self.users.set_all_channels(all_channels);
         if !accounts.is_empty() {
-            self.users.replace(self.guarded(accounts), None);
+            self.users.replace(self.guarded(accounts));
             self.configured.store(self.users.everyone());
         }
         self
@@ -260,11 +260,11 @@ impl Authenticator {
 
     /// Reloads all users from the ACL file, if there is one. Returns the users that were replaced or removed,
     /// or the file's problems.
-    pub fn load(&self) -> Result<Vec<Arc<User>>, String> {
+    pub fn load(&self) -> Result<Everyone, String> {
         if self.file.is_none() {
-            return Ok(Vec::new());
+            return Ok(Everyone::new());
         }
-        let gone = self.users.replace(self.read_file(self.users.all_channels())?, None);
+        let gone = self.users.replace(self.read_file(self.users.all_channels())?);
         self.configured.store(self.users.everyone());
         Ok(gone)
     }
@@ -446,22 +446,24 @@ impl Authenticator {
         session: &Session,
         scene: DenialContext,
     ) -> Result<(), (Denied, Arc<str>)> {
-        // A script that outlives its user must not continue with the default user's permissions.
+        let was_gone = session.user.as_ref().is_some_and(|user| user.is_gone());
+        let user = self.users.of(session.user.as_ref());
+        // A script that outlives its user must not continue with the default user's permissions, nor may a command
+        // whose user was deleted during the lookup.
         if let Some(deleted) =
-            session.user.as_ref().filter(|user| scene == DenialContext::Lua && user.is_gone())
+            session.user.as_ref().filter(|it| it.is_gone() && (scene == DenialContext::Lua || !was_gone))
         {
             return Err((Denied::Rules(Denial::Command), Arc::clone(deleted.name())));
         }
-        let user = self.users.of(session.user.as_ref());
         let name = user.identity.name();
-        let lower = command.lower_name();
+        let lower = std::cell::LazyCell::new(|| command.lower_name());
         let scope = self.scope(session);
         let (denial, reason, object) = match access::check(&user.account, command, args, scope) {
             Err(denial @ (Denial::Command | Denial::Budget)) => (denial, Reason::Command, lower.as_bytes()),
             Err(denial @ Denial::Key(at)) => (denial, Reason::Key, &args[at]),
             Err(denial @ Denial::Channel(at)) => (denial, Reason::Channel, &args[at]),
             Err(denial @ Denial::Store(at)) => {
-                (denial, Reason::Database, at.map_or(lower.as_bytes(), |at| &args[at]))
+                (denial, Reason::Database, at.map_or_else(|| lower.as_bytes(), |at| &args[at]))
             }
             Err(denial @ (Denial::Index | Denial::Documents)) => (denial, Reason::Key, &args[1]),
             Err(denial @ Denial::NoIndex) => return Err((Denied::Rules(denial), Arc::clone(name))),

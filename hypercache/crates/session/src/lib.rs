@@ -27,6 +27,7 @@ pub mod settings;
 pub mod shard_cleanup;
 mod slot;
 mod state;
+pub mod tally;
 pub mod timing;
 pub mod topics;
 pub mod tracking_mode;

@@ -1,9 +1,11 @@
 //! Output buffer limits by client class, the memory limit of all clients together, and the counters they apply to.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize};
 
 use hypercache_config::OutputLimits;
+
+use crate::tally::TALLIES;
 
 /// Why the server closes a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +68,7 @@ pub struct ClientPool {
     /// For each client class, the three fields of its `OutputLimit`.
     output: [[AtomicU64; 3]; CLASSES.len()],
     pub(super) held_bytes: AtomicUsize,
+    pub(super) tallies: [AtomicU32; TALLIES],
     /// `maxmemory-clients`: bytes, or a percentage of `maxmemory` if negative.
     memory_setting: AtomicI64,
     /// The setting in bytes, or 0 for no limit.
@@ -94,6 +97,7 @@ impl Default for ClientPool {
         Self {
             output: [normal.into(), replica, pubsub.into()].map(|limit| limit.fields().map(AtomicU64::new)),
             held_bytes: 0.into(),
+            tallies: Default::default(),
             memory_setting: 0.into(),
             memory_limit: 0.into(),
             pressure_limit: usize::MAX.into(),

@@ -174,9 +174,10 @@ impl Client {
         self.count_as(self.memory().total);
     }
 
-    /// Removes the client's memory from the pool's total.
+    /// Removes the client from the pool's totals.
     pub(super) fn leave_pool(&self) {
         self.count_as(0);
+        self.end_shares();
     }
 
     #[inline]

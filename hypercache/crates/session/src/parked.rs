@@ -161,12 +161,6 @@ impl Parked {
         state.is_waiting().then(action)
     }
 
-    /// Whether the request is a `WAIT` or `WAITAOF` that is still waiting.
-    pub fn waits_for_replicas(&self) -> bool {
-        let is_wait = matches!(self.unserved, Some(Unserved::Zero | Unserved::TwoZeros));
-        is_wait && self.state.lock().is_waiting()
-    }
-
     /// The error that the request was answered with, if any.
     #[inline]
     pub fn error(&self) -> Option<ReplyError> {

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use crate::limits::ClientPool;
 use crate::rules::{ActiveRule, ClientRules, Counts, Report};
+use crate::tally::Tally;
 use crate::{Client, CloseReason};
 
 /// The IDs of a cluster node start in this range. Nodes exchange only the low 31 bits of an ID.
@@ -71,6 +72,8 @@ impl Clients {
         let mut client = Client::new(self.next_id(), address, local);
         client.pool = Arc::clone(&self.pool);
         client.account();
+        *client.shares.get_mut() = Some(Default::default());
+        client.set_shares(&[(Tally::Connected, 1)]);
         let client = Arc::new(client);
         connected.insert(client.id, Arc::clone(&client));
         Some(Registration { clients: Arc::clone(self), client })

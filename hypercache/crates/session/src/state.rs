@@ -17,7 +17,8 @@ use crate::mailbox::Mailbox;
 use crate::meter::Meter;
 use crate::pace::Pace;
 use crate::parked::Parked;
-use crate::topics::SubscriptionCounts;
+use crate::tally::{TALLIES, Tally};
+use crate::topics::{SubscriptionCounts, Topic};
 use crate::tracking_mode::ClientTracking;
 
 /// The attributes that a client sets about itself.
@@ -97,6 +98,8 @@ pub struct Client {
     queued: AtomicUsize,
     watched: AtomicUsize,
     parked: Mutex<Option<Arc<Parked>>>,
+    /// The client's part of each `Tally`. None unless it is registered, and once it is being closed.
+    pub(crate) shares: Mutex<Option<[u32; TALLIES]>>,
     wake: Notify,
 }
 
@@ -148,6 +151,7 @@ impl Client {
             queued: AtomicUsize::new(0),
             watched: AtomicUsize::new(0),
             parked: Mutex::default(),
+            shares: Mutex::default(),
             wake: Notify::new(),
         }
     }
@@ -187,6 +191,10 @@ impl Client {
     #[inline]
     pub fn user(&self) -> Option<Arc<str>> {
         self.user.lock().clone()
+    }
+
+    pub fn has_user(&self, matches: impl FnOnce(&str) -> bool) -> bool {
+        self.user.lock().as_deref().is_some_and(matches)
     }
 
     pub fn set_user(&self, user: Option<Arc<str>>) {
@@ -311,7 +319,15 @@ impl Client {
 
     pub fn note_transaction(&self, queued: Option<usize>, watched: usize) {
         self.queued.store(queued.map_or(0, |queued| queued + 1), Relaxed);
-        self.watched.store(watched, Relaxed);
+        if self.watched.load(Relaxed) != watched {
+            self.watched.store(watched, Relaxed);
+            self.set_shares(&[(Tally::Watchers, watched.min(1)), (Tally::WatchedKeys, watched)]);
+        }
+    }
+
+    pub(crate) fn note_subscriptions(&self, topic: Topic, count: usize) {
+        self.subscriptions.set(topic, count);
+        self.set_shares(&[(Tally::Subscribers, self.subscriptions.any().into())]);
     }
 
     /// The number of queued commands (none outside a transaction) and of watched keys.
@@ -321,7 +337,10 @@ impl Client {
 
     #[inline]
     pub fn set_parked(&self, parked: Option<Arc<Parked>>) {
-        *self.parked.lock() = parked;
+        let mut current = self.parked.lock();
+        current.iter().for_each(|ended| self.count_wait(ended, false));
+        parked.iter().for_each(|begun| self.count_wait(begun, true));
+        *current = parked;
     }
 
     pub fn parked(&self) -> Option<Arc<Parked>> {
@@ -367,6 +386,7 @@ impl Client {
         // The exchange fails if a reason is already set.
         if self.disconnect_reason.compare_exchange(0, why as u8 + 1, Relaxed, Relaxed).is_ok() {
             self.pool.count_disconnect(why);
+            self.end_shares();
         }
         // Wake all waiters, because a connection can be waiting in more than one place.
         self.wake();

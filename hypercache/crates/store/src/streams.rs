@@ -122,6 +122,11 @@ pub trait Streams: Debug + Send + Sync {
         Err(ForwardReason::NoLease)
     }
 
+    /// Whether this node has every write to a partition that was acknowledged before `now`.
+    fn has_confirmed_writes(&self, _partition: Partition, _now: Instant) -> bool {
+        false
+    }
+
     /// Reports a read to the key's leader, unless this node is the leader.
     fn note_replica_read(&self, _partition: Partition, _store: &Store, _key: &[u8], _read: Read) {}
 
@@ -197,6 +202,14 @@ impl Registry {
         // A shadow store is like a replica: only its source decides which keys it has.
         self.streams()
             .is_none_or(|streams| !store.is_shadow() && streams.leads(self.section(store, shard).partition))
+    }
+
+    /// Whether a count of the store's keys on this node includes every write that was acknowledged before `now`.
+    pub fn has_confirmed_writes(&self, store: &Store, now: std::time::Instant) -> bool {
+        let Some(streams) = self.streams() else { return true };
+        let mut firsts = (0..store.keyspace().shards()).step_by(self.shards_per_partition(store.group()));
+        !store.is_frozen()
+            && firsts.all(|it| streams.has_confirmed_writes(self.section(store, it).partition, now))
     }
 
     /// The sizes of the shards that this node leads. Takes no lock.

@@ -29,6 +29,8 @@ const CHUNKS_MAX: usize = 8192;
 pub(super) const BYTES_MAX: usize = 16 << 20;
 /// How often the file thread checks whether its files were moved.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// A thread sleeps this long after it has emptied its queue, because waking it costs more than writing a line.
+const GATHERING: Duration = Duration::from_millis(2);
 
 /// Whole lines of one stream.
 struct Chunk {
@@ -213,7 +215,12 @@ impl Thread {
         let mut checked = Instant::now();
         loop {
             match background::receive(receiver, CHECK_EVERY) {
-                Ok(Message::Chunk(chunk)) => self.write(&chunk, output),
+                Ok(Message::Chunk(chunk)) => {
+                    self.write(&chunk, output);
+                    if receiver.is_empty() {
+                        std::thread::sleep(GATHERING);
+                    }
+                }
                 Ok(Message::Flush(done)) => drop(done),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,

@@ -6,6 +6,7 @@ use hypercache_security::acl::access::channel_is_among;
 use hypercache_security::acl::{Account, Denial, Scope, User, access};
 use hypercache_security::authenticator::Denied;
 use hypercache_session::pubsub::Broker;
+use hypercache_session::tally::Tally;
 use hypercache_session::topics::{TOPICS, Topic};
 use hypercache_session::{Client, Clients};
 use hypercache_store::Registry;
@@ -26,7 +27,7 @@ pub fn subscribers(name: &str, before: &Account, after: &Account, brokers: [&Bro
     let mut found: Vec<Arc<Client>> = Vec::new();
     for (broker, topic) in brokers.into_iter().flat_map(|broker| TOPICS.map(|topic| (broker, topic))) {
         broker.each(topic, |channel, client| {
-            if client.user().as_deref() == Some(name)
+            if client.has_user(|user| user == name)
                 && !channel_is_among(&allowed, channel, topic == Topic::Pattern)
             {
                 found.push(Arc::clone(client));
@@ -39,7 +40,10 @@ pub fn subscribers(name: &str, before: &Account, after: &Account, brokers: [&Bro
 /// Fails the user's blocked commands that the new rules forbid. Redis does so only when a key becomes ready.
 pub fn fail_blocked(user: &User, clients: &Clients, registry: &Registry) {
     let name = user.identity.name();
-    for client in clients.all().into_iter().filter(|client| client.user().as_ref() == Some(name)) {
+    if clients.pool.tally(Tally::Blocked) == 0 {
+        return;
+    }
+    for client in clients.matching(|client| client.has_user(|user| *user == **name)) {
         let Some(parked) = client.parked() else { continue };
         let (call, scope) = (parked.call(), Scope { registry: Some(registry), selected: client.store() });
         if let Err(denial) = access::check(&user.account, call.command, call.args, scope)

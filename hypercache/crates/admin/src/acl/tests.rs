@@ -96,7 +96,7 @@ fn rules_are_enforced_in_transactions_and_scripts() {
 fn a_deleted_user_must_authenticate_again() {
     let mut fixture = Fixture::new();
     lines(&mut fixture, &[("ACL SETUSER eve on nopass +@all ~* &*", "+OK"), ("AUTH eve x", "+OK")]);
-    fixture.node.authenticator.users.delete(b"eve");
+    fixture.node.authenticator.users.update(Vec::new(), &["eve".into()].into());
     lines(&mut fixture, &[("GET a", "-NOAUTH"), ("AUTH default x", "+OK"), ("GET a", "$-1")]);
 }
 

@@ -1,6 +1,8 @@
 //! The filters of `CLIENT LIST` and `CLIENT KILL`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use hypercache_command::{ReplyError, error};
@@ -39,7 +41,10 @@ pub struct Filter<'a> {
 impl<'a> Filter<'a> {
     /// The filter of `CLIENT KILL ip:port`.
     pub fn by_address(address: &'a [u8]) -> Self {
-        Self { conditions: [("ADDR".to_owned(), has_address(address))].into(), ..Self::default() }
+        Self {
+            conditions: [("ADDR".to_owned(), has_address(address, |client| client.address))].into(),
+            ..Self::default()
+        }
     }
 
     /// Parses the options after the subcommand.
@@ -93,18 +98,19 @@ fn condition<'a>(option: &str, value: &'a [u8], node: &NodeState) -> Result<Cond
     let negated = option.strip_prefix("NOT-");
     let is = move |text: Option<&str>| text.is_some_and(|text| text.as_bytes() == value);
     let holds: Condition<'a> = match negated.unwrap_or(option) {
-        "ADDR" => has_address(value),
-        "LADDR" => Box::new(move |client| is(Some(&info::shown(client, client.local_address)))),
-        "IP" => Box::new(move |client| {
-            client.unix_socket.get().is_none() && is(Some(&client.address.ip().to_string()))
-        }),
+        "ADDR" => has_address(value, |client| client.address),
+        "LADDR" => has_address(value, |client| client.local_address),
+        "IP" => {
+            let ip = as_shown(value);
+            Box::new(move |client| Some(client.address.ip()) == ip && client.unix_socket.get().is_none())
+        }
         "NAME" => Box::new(move |client| is(client.labels().name.as_deref())),
         "LIB-NAME" => Box::new(move |client| is(client.labels().library.as_deref())),
         "LIB-VER" => Box::new(move |client| is(client.labels().library_version.as_deref())),
         "USER" if node.authenticator.users.find(value).is_none() => {
             return Err(ReplyError::text(format!("No such user '{}'", String::from_utf8_lossy(value))));
         }
-        "USER" => Box::new(move |client| is(client.user().as_deref())),
+        "USER" => Box::new(move |client| client.has_user(|user| is(Some(user)))),
         "TYPE" => {
             let kind = Kind::read(value)?;
             Box::new(move |client| Kind::of(client) == kind)
@@ -134,8 +140,17 @@ fn condition<'a>(option: &str, value: &'a [u8], node: &NodeState) -> Result<Cond
     Ok(if negated.is_some() { Box::new(move |client| !holds(client)) } else { holds })
 }
 
-fn has_address(address: &[u8]) -> Condition<'_> {
-    Box::new(move |client| info::shown(client, client.address).as_bytes() == address)
+fn has_address(text: &[u8], of: fn(&Client) -> SocketAddr) -> Condition<'_> {
+    let (address, socket) = (as_shown(text), text.strip_suffix(b":0"));
+    Box::new(move |client| match client.unix_socket.get() {
+        Some(path) => Some(path.as_bytes()) == socket,
+        None => Some(of(client)) == address,
+    })
+}
+
+/// Parses an address. Redis compares texts, so only the spelling of `CLIENT LIST` counts.
+fn as_shown<T: FromStr + ToString>(text: &[u8]) -> Option<T> {
+    str::from_utf8(text).ok()?.parse().ok().filter(|it: &T| it.to_string().as_bytes() == text)
 }
 
 /// An ID for `CLIENT LIST`, which accepts numbers that no client can have.

@@ -53,7 +53,7 @@ pub fn line(client: &Client) -> String {
 }
 
 /// One of a client's addresses as Redis shows it: `path:0` for the Unix socket.
-pub(super) fn shown(client: &Client, address: SocketAddr) -> String {
+fn shown(client: &Client, address: SocketAddr) -> String {
     client.unix_socket.get().map_or_else(|| address.to_string(), |path| format!("{path}:0"))
 }
 

@@ -6,12 +6,14 @@ use hypercache_command::table::table;
 use hypercache_command::{Command, syntax};
 use hypercache_resp::ReplyWriter;
 
+use crate::command::Cache;
+
 /// Writes a map from command names to their documentation.
 pub fn write(commands: &[&Command], reply: &mut ReplyWriter) {
+    static CACHE: Cache = Cache::new();
     reply.map(commands.len());
     for command in commands {
-        reply.bulk(command.lower_name());
-        document(command, reply);
+        CACHE.write(command, reply, |reply| document(command, reply));
     }
 }
 
@@ -19,6 +21,7 @@ fn document(command: &Command, reply: &mut ReplyWriter) {
     let spec = command.spec;
     let arguments = syntax::parse(spec.syntax).expect("a test parses the syntax of every command");
     let subcommands: Vec<&Command> = table().subcommands_of(command).collect();
+    reply.bulk(command.lower_name());
     reply.map(4 + usize::from(!arguments.is_empty()) + usize::from(!subcommands.is_empty()));
     reply.field("summary").bulk(spec.summary);
     reply.field("since").bulk(spec.since);

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use hypercache_config as config;
 use hypercache_config::Words;
 use hypercache_security::acl::password::Hash;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeState;
 use crate::config::derived::MAX_MEMORY;
 use crate::config::known::{Known, Scope};
 
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Configured {
     /// The parameters that are not settings of a store or a user. A password is hashed.
     pub parameters: Words,
@@ -53,7 +54,11 @@ impl Configured {
 
 /// A store's settings in a short form.
 pub fn words_of(store: &config::Store) -> Words {
-    store.words_unlike(&config::Store::named(String::new()))
+    // Every change lists all stores, and the numbered databases usually have the same settings.
+    static LAST: Mutex<Option<(config::Store, Words)>> = Mutex::new(None);
+    let (unnamed, mut last) = (config::Store { name: String::new(), ..store.clone() }, LAST.lock());
+    last.take_if(|(known, _)| *known != unnamed);
+    last.get_or_insert_with(|| (unnamed, store.words_unlike(&config::Store::named(String::new())))).1.clone()
 }
 
 /// The inverse of `words_of`.

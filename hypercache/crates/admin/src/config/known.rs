@@ -1,5 +1,8 @@
 //! Resolves the name of a `CONFIG` parameter, and validates a value for it.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 use hypercache_config::KeyRedaction;
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED, Unsupported};
 
@@ -70,14 +73,16 @@ impl Known {
 
     /// Looks up a Redis parameter, ignoring case.
     pub fn declared(name: &[u8]) -> Option<Self> {
-        Self::all().find(|known| known.name().as_bytes().eq_ignore_ascii_case(name))
+        static BY_NAME: LazyLock<HashMap<Vec<u8>, Known>> =
+            LazyLock::new(|| Known::all().map(|known| (known.name().into(), known)).collect());
+        BY_NAME.get(&name.to_ascii_lowercase()).cloned()
     }
 
     /// Looks up any parameter, ignoring case.
     pub fn find(name: &[u8], node: &NodeState) -> Option<Self> {
-        let is_named = |(known, _): &(String, String)| known.as_bytes().eq_ignore_ascii_case(name);
-        let own = || may_match_own(name).then(|| own(node))?.into_iter().find(is_named);
-        Self::declared(name).or_else(|| own().map(|(name, value)| Self::Own(name, value)))
+        let own =
+            || may_match_own(name).then(|| own(node, &|it| it.as_bytes().eq_ignore_ascii_case(name)))?.pop();
+        Self::declared(name).or_else(|| own().map(|(name, value)| Self::Own(name.to_owned(), value)))
     }
 
     pub fn name(&self) -> &str {

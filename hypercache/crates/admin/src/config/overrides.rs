@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hypercache_config::{Config, SizeOrShare, Words};
@@ -31,7 +31,10 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Overrides {
     /// The value of every parameter before any command, by canonical name.
     initial: OnceLock<Words>,
-    configured: OnceLock<Configured>,
+    configured: OnceLock<Arc<Configured>>,
+    pub(super) flattened: OnceLock<Vec<(String, String)>>,
+    /// How many more edits may be appended to the file of users before it is rewritten.
+    pub(crate) user_appends: Mutex<usize>,
     pub(super) derived: Derived,
     /// The overrides in effect, by canonical name. The settings of the databases are in the stores instead.
     pub(super) applied: Mutex<BTreeMap<String, Override>>,
@@ -55,7 +58,7 @@ impl Overrides {
         self.stored.get().is_some()
     }
 
-    pub(super) fn configured(&self) -> &Configured {
+    pub(super) fn configured(&self) -> &Arc<Configured> {
         self.configured.get().expect("the node is configured when it is built")
     }
 
@@ -113,7 +116,7 @@ impl NodeState {
         apply(self, &self.config.cache.parameters).map_err(|reason| format!("cache.parameters: {reason}"))?;
         let changeable = Known::all().filter(|it| it.scope().is_some());
         let initial = changeable.map(|it| (it.canonical().to_owned(), it.value(self))).collect();
-        self.overrides.configured.get_or_init(|| Configured::of(self, &initial));
+        self.overrides.configured.get_or_init(|| Configured::of(self, &initial).into());
         self.overrides.initial.get_or_init(|| initial);
         Ok(())
     }

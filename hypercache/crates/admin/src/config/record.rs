@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
 use hypercache_config as config;
 use hypercache_config::{Config, Words};
@@ -18,7 +19,7 @@ const BYTES_MAX: u64 = 16 << 20;
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Record {
     /// The configuration that the other fields override.
-    pub configured: Configured,
+    pub configured: Arc<Configured>,
     pub parameters: Words,
     /// The stores of a standalone node, by name.
     pub stores: BTreeMap<String, StoreRecord>,

@@ -66,7 +66,7 @@ impl Source {
 
     /// This node's source as of its present configuration.
     pub fn present(node: &NodeState, settings: &Settings, start_revision: Option<u64>) -> Self {
-        let configured = node.overrides.configured().clone();
+        let configured = Configured::clone(node.overrides.configured());
         let Some(Self { configured: earlier, mut replaced }) = Self::of(&node.config.node.id, settings)
         else {
             return Self { configured, ..Self::default() };
@@ -129,7 +129,7 @@ pub(super) fn commit(
 
 /// What a node brings to a new cluster: the overrides that it had while it was standalone, and its source.
 pub fn founding_settings(node: &NodeState) -> Words {
-    let source = Source { configured: node.overrides.configured().clone(), ..Source::default() };
+    let source = Source { configured: Configured::clone(node.overrides.configured()), ..Source::default() };
     let overrides = node.overrides.values(|it| it.scope() == Some(Scope::Cluster));
     let sealed = overrides.iter().map(|it| overrides::seal(&node.config, it));
     sealed.chain([(Source::entry(&node.config.node.id), source.json())]).collect()

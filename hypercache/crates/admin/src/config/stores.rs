@@ -102,8 +102,7 @@ fn record_of_release(config: &Config, manifest: Option<&Manifest>) -> Result<Rec
                 &[(NO_EVICT_PREFIXES_KEY.to_owned(), prefixes.cloned().unwrap_or_default())].into(),
             )
         };
-        record
-            .configured
+        std::sync::Arc::make_mut(&mut record.configured)
             .stores
             .insert(name.clone(), words_of(&with(manifest.configured_prefixes.get(name))?));
         let had = with(persisted.rules.get(NO_EVICT_PREFIXES_KEY))?;

@@ -1,6 +1,7 @@
 //! Counts a store's keys as `DBSIZE` does, for `INFO`, `STORE` and HTTP: on all nodes, except on the cluster port.
 //!
-//! If a partition's leader does not answer in time, an in-sync replica's count is used. A partition with neither is
+//! A node counts its own keys if it leads them or has a read lease for them. Otherwise it asks the other nodes. If a
+//! partition's leader does not answer in time, an in-sync replica's count is used. A partition with neither is
 //! reported as missing, so `INFO` never fails.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use hypercache_cluster::{Cluster, ClusterMap, NodeId, survey};
 use hypercache_command::Flow;
 use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_data::keyspace::key_stats::Count;
 use hypercache_resp::ReplyWriter;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
@@ -21,7 +23,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::background::{ParkedReply, block_in_place, can_wait};
-use crate::info::keyspace::Count;
 use crate::{Context, Outcome};
 
 /// How long `INFO` waits for the other nodes.
@@ -48,6 +49,11 @@ pub fn reply_with(
 ) -> Outcome {
     let (registry, began) = (&cx.node.registry, Instant::now());
     let cluster = cx.node.cluster.as_ref().filter(|_| !cx.session.redirected());
+    let has_all = |store: &&Store| registry.has_confirmed_writes(store, began);
+    if cluster.is_some() && cx.node.settings.replica_reads() && stores.iter().all(has_all) {
+        write(&Vec::from_iter(stores.iter().map(|&store| (store, whole(store, cx.session.now())))), reply);
+        return Ok(Flow::Continue);
+    }
     match Census::plan(cluster, registry, stores) {
         None => write(&local(registry, stores, cx.session.now()), reply),
         Some(census) if !can_wait(cx.session) => write(&census.wait(stores), reply),
@@ -86,11 +92,19 @@ fn paired<'a>(stores: &[&'a Store], totals: Totals) -> Vec<Counted<'a>> {
 
 /// The keys that this node leads.
 fn local<'a>(registry: &Registry, stores: &[&'a Store], now: UnixMillis) -> Vec<Counted<'a>> {
-    let counts = stores.iter().map(|&store| {
-        let led = (0..store.keyspace().shards()).filter(|shard| registry.leads(store, *shard));
-        (store, Count::of(store.keyspace(), led, now))
-    });
-    counts.collect()
+    let led = |store: &Store| {
+        if registry.streams().is_none() {
+            return whole(store, now);
+        }
+        let shards = registry.shards_per_partition(store.group());
+        let firsts = (0..store.keyspace().shards()).step_by(shards).filter(|it| registry.leads(store, *it));
+        Count::sum(Vec::from_iter(firsts.map(|it| Count::of(store.keyspace(), it..it + shards, now))).iter())
+    };
+    stores.iter().map(|&store| (store, led(store))).collect()
+}
+
+fn whole(store: &Store, now: UnixMillis) -> Count {
+    Count::of(store.keyspace(), 0..store.keyspace().shards(), now)
 }
 
 fn counts(registry: &Registry) -> Counts {

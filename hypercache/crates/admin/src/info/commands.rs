@@ -2,6 +2,7 @@
 
 use hypercache_command::spec::Run;
 use hypercache_command::table::table;
+use hypercache_data::value::number::fixed;
 use hypercache_telemetry::buckets::LATENCY_NS;
 use hypercache_telemetry::meters::{CommandTotals, LatencyTotals};
 
@@ -9,7 +10,7 @@ use crate::info::{Facts, Page};
 
 /// The commands that have been called, with their names. Unknown commands appear only in the error counts.
 fn called<'a>(facts: &'a Facts<'_>) -> impl Iterator<Item = (String, &'a CommandTotals)> {
-    let commands = table().all().iter().zip(&facts.counts.by_command);
+    let commands = facts.counts.by_command.iter().map(|(id, counts)| (&table().all()[*id], counts));
     commands
         .filter(|(command, counts)| {
             counts.calls > 0 && !matches!(command.spec.run, Run::Container | Run::Unknown)
@@ -23,11 +24,12 @@ pub fn command_stats(facts: &Facts<'_>, page: &mut Page) {
         let refused = counts.refused.min(counts.failed);
         let calls = counts.calls.saturating_sub(refused);
         let micros = counts.execution.sum_ns / 1000;
-        let each = if calls == 0 { 0.0 } else { counts.execution.sum_ns as f64 / 1e3 / calls as f64 };
+        let each =
+            fixed(if calls == 0 { 0.0 } else { counts.execution.sum_ns as f64 / 1e3 / calls as f64 }, 2);
         page.line(
             &format!("cmdstat_{name}"),
             format_args!(
-                "calls={calls},usec={micros},usec_per_call={each:.2},rejected_calls={refused},failed_calls={}",
+                "calls={calls},usec={micros},usec_per_call={each},rejected_calls={refused},failed_calls={}",
                 counts.failed - refused
             ),
         );
@@ -47,11 +49,12 @@ pub fn latency_stats(facts: &Facts<'_>, page: &mut Page) {
     if !latency.tracking() || percentiles.is_empty() {
         return;
     }
+    let ranks = Vec::from_iter(percentiles.iter().map(|it| (format!("p{it}="), it / 100.0)));
     for (name, counts) in called(facts) {
-        let value = |percentile: &f64| {
-            format!("p{percentile}={:.3}", quantile(&counts.execution, percentile / 100.0) / 1e3)
+        let value = |(label, rank): &(String, f64)| {
+            label.clone() + &fixed(quantile(&counts.execution, *rank) / 1e3, 3)
         };
-        let values: Vec<String> = percentiles.iter().map(value).collect();
+        let values: Vec<String> = ranks.iter().map(value).collect();
         page.line(&format!("latency_percentiles_usec_{name}"), values.join(","));
     }
 }

@@ -7,7 +7,6 @@ use hypercache_config::memory_limit;
 use hypercache_data::value::number::fixed;
 use hypercache_diagnosis::accounting::{Area, Areas};
 use hypercache_diagnosis::compression::Figures;
-use hypercache_diagnosis_reports::resp::{Field, Fields};
 use hypercache_security::acl::log::Reason;
 use hypercache_session::CloseReason;
 use hypercache_session::topics::Topic;
@@ -38,14 +37,13 @@ pub struct Memory {
 }
 
 impl Memory {
-    pub fn read() -> Self {
-        Self::from_states(&allocator::States::read(), process::resident_bytes())
-    }
-
-    fn from_states(states: &allocator::States, resident: Option<u64>) -> Self {
-        let resident = resident.unwrap_or(0);
-        let of = |state| states.of(state).unwrap_or(resident);
-        Self { used: of("allocated"), active: of("active"), resident_in_allocator: of("resident"), resident }
+    /// The statistics, and the areas that they were read with.
+    pub fn read(node: &NodeState) -> (Self, Areas) {
+        let (areas, reading) = node.accounting.read_recent();
+        let resident = reading.resident.unwrap_or(0);
+        let [used, active, resident_in_allocator] =
+            ["allocated", "active", "resident"].map(|state| reading.states.of(state).unwrap_or(resident));
+        (Self { used, active, resident_in_allocator, resident }, areas)
     }
 
     /// Builds the statistics from four sizes in bytes.
@@ -57,8 +55,7 @@ impl Memory {
 
 pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     let node = facts.node;
-    let (areas, reading) = node.accounting.read_recent();
-    let memory = Memory::from_states(&reading.states, reading.resident);
+    let (memory, areas) = Memory::read(node);
     let peak = node.statistics.memory_peak(memory.used);
     let dataset = node.registry.used_bytes().min(memory.used);
     let limit = node.registry.limit_bytes();
@@ -147,14 +144,16 @@ fn value_compression(node: &NodeState, page: &mut Page) {
     let mode = node.registry.get(0).map(|store| store.rules().value_compression.word());
     page.line("value_compression", mode.unwrap_or_default());
     let figures = Figures::of(&node.registry.compression_stats());
-    for (name, field) in Fields::of(&figures).0 {
-        page.text.push_str("value_compression_");
-        match field {
-            Field::Count(count) => page.line(&name, count),
-            Field::Number(seconds) if name.ends_with("_seconds") => page.line(&name, fixed(seconds, 6)),
-            _ => page.line(&name, fixed(figures.ratio.unwrap_or(1.0), 2)),
-        }
+    macro_rules! lines {
+        ($($field:ident)* => $shown:expr) => {
+            $(page.line(concat!("value_compression_", stringify!($field)), $shown(figures.$field));)*
+        };
     }
+    lines!(active keys bytes uncompressed_bytes saved_bytes => u64::from);
+    page.line("value_compression_ratio", fixed(figures.ratio.unwrap_or(1.0), 2));
+    lines!(estimated_saved_bytes dictionaries dictionary_bytes queued_keys compressions decompressions trainings => u64::from);
+    lines!(compress_cpu_seconds decompress_cpu_seconds train_cpu_seconds => |seconds| fixed(seconds, 6));
+    lines!(damaged_reads => u64::from);
     page.line("value_compression_saved_human", human(figures.saved_bytes));
 }
 

@@ -8,10 +8,11 @@ use hypercache_base::epoch::since_epoch;
 use hypercache_command_dispatch::modules::BUILT_IN;
 use hypercache_command_engine::version::VERSION;
 use hypercache_data::keyspace::filter::stats::FilterStats;
+use hypercache_data::keyspace::key_stats::Count;
+use hypercache_session::tally::Tally;
 use hypercache_store::Store;
 use hypercache_system::{build_info, os};
 
-use crate::info::keyspace::Count;
 use crate::info::{Facts, Page};
 use crate::sentinel::topology::Topology;
 
@@ -61,22 +62,18 @@ fn shown(path: Option<std::path::PathBuf>) -> String {
 }
 
 pub fn clients(facts: &Facts<'_>, page: &mut Page) {
-    let clients = facts.node.clients.in_any_order();
-    let pending = clients.iter().map(|client| client.traffic().query_bytes).max();
-    let waiting = clients.iter().map(|client| client.memory()).map(|held| held.unsent + held.mailbox).max();
-    let pubsub = clients.iter().filter(|client| client.subscriptions.any()).count();
-    page.line("connected_clients", clients.len());
+    let (pool, (input, output)) = (&facts.node.clients.pool, *facts.node.statistics.largest_buffers.lock());
+    page.line("connected_clients", pool.tally(Tally::Connected));
     page.line("cluster_connections", 0);
     page.line("maxclients", facts.node.settings.max_connections());
-    page.line("client_recent_max_input_buffer", pending.unwrap_or(0));
-    page.line("client_recent_max_output_buffer", waiting.unwrap_or(0));
+    page.line("client_recent_max_input_buffer", input);
+    page.line("client_recent_max_output_buffer", output);
     page.line("blocked_clients", facts.node.blocked_clients());
     page.line("tracking_clients", facts.node.notifier.tracking.totals().clients);
-    page.line("pubsub_clients", pubsub);
-    let watched = || clients.iter().map(|client| client.transaction().1).filter(|keys| *keys > 0);
-    page.line("watching_clients", watched().count());
-    page.line("total_watched_keys", watched().sum::<usize>());
-    page.line("clients_in_timeout_table", facts.node.blocked_with_timeout());
+    page.line("pubsub_clients", pool.tally(Tally::Subscribers));
+    page.line("watching_clients", pool.tally(Tally::Watchers));
+    page.line("total_watched_keys", pool.tally(Tally::WatchedKeys));
+    page.line("clients_in_timeout_table", pool.tally(Tally::Timeouts));
     page.line("total_blocking_keys", facts.node.waiters.keys());
     page.line("total_blocking_keys_on_nokey", facts.node.waiters.keys_awaiting_deletion());
 }

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use hypercache_resp::Protocol;
+use hypercache_session::tally::Tally;
 
 use super::*;
 use crate::fixture::Fixture;
@@ -27,6 +28,18 @@ pub(super) fn info(fixture: &mut Fixture, sections: &str) -> BTreeMap<String, St
 fn titles(fixture: &mut Fixture, sections: &str) -> Vec<String> {
     let text = fixture.text(format!("INFO {sections}").trim_end());
     text.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_client_leaves_all_totals_when_it_is_killed() {
+    let mut fixture = Fixture::new();
+    let tallies = [Tally::Connected, Tally::Watchers, Tally::WatchedKeys, Tally::Subscribers];
+    fixture.raw("WATCH a b");
+    fixture.raw("SUBSCRIBE a b");
+    assert_eq!(tallies.map(|it| fixture.node.clients.pool.tally(it)), [1, 1, 2, 1]);
+    fixture.session.client.disconnect(hypercache_session::CloseReason::Killed);
+    fixture.raw("RESET");
+    assert_eq!(tallies.map(|it| fixture.node.clients.pool.tally(it)), [0; 4]);
 }
 
 #[test]
@@ -173,4 +186,26 @@ fn rates_come_from_ticks() {
     fixture.node.tick();
     let rate: u64 = info(&mut fixture, "stats")["instantaneous_ops_per_sec"].parse().unwrap();
     assert!((1..=500).contains(&rate), "{rate}");
+}
+
+#[test]
+fn a_timeout_of_zero_is_no_timeout() {
+    let mut fixture = Fixture::new();
+    fixture.raw("XGROUP CREATE s block $ MKSTREAM");
+    let counts = |it: &Fixture| (it.node.blocked_clients(), it.node.clients.pool.tally(Tally::Timeouts));
+    for command in [
+        "BLPOP 1 #",
+        "BLMOVE a b LEFT LEFT #",
+        "BZMPOP # 1 z MIN COUNT 1",
+        "XREAD COUNT 1 BLOCK # STREAMS s 1",
+        "XREADGROUP GROUP block 1 BLOCK # STREAMS s >",
+        "WAIT 1 #",
+    ] {
+        for (timeout, expected) in [("0", 0), ("9000", 1)] {
+            fixture.raw(&command.replace('#', timeout));
+            assert_eq!(counts(&fixture), (1, expected), "{command}");
+            fixture.session.unpark();
+            assert_eq!(counts(&fixture), (0, 0), "{command}");
+        }
+    }
 }

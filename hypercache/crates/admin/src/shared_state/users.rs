@@ -9,7 +9,7 @@ use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::Account;
 use hypercache_security::acl::users::{Everyone, Update};
 use hypercache_security::authenticator::DEFAULT_USER;
-use hypercache_session::{Client, CloseReason};
+use hypercache_session::CloseReason;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::{SharedStateFailed, UserChanged, UserDeleted, UsersLoaded};
 
@@ -25,13 +25,15 @@ pub const NEEDS_SECRET: ReplyError = ReplyError::err(
      docs/security.md",
 );
 
-/// Commits an edit to the cluster metadata, or to the data directory of a standalone node.
+/// Commits an edit to the cluster metadata, or to the data directory of a standalone node. There, `compute` sees only
+/// the users with these `names`.
 fn commit<T>(
     node: &NodeState,
+    names: &[&str],
     mut compute: impl FnMut(&Table) -> Result<(Edit, T), ReplyError>,
 ) -> Result<T, ReplyError> {
     if node.cluster.is_none() {
-        return own_users::commit(node, compute);
+        return own_users::commit(node, names, compute);
     }
     shared_state::commit(node, Kind::Users, |table| {
         let (edit, result) = compute(table)?;
@@ -47,15 +49,14 @@ pub fn requires_password(default: Option<&Definition>) -> bool {
 }
 
 /// Encodes users as definitions, omitting an unmodified default user.
-fn definitions<'a>(accounts: impl Iterator<Item = (&'a str, &'a Account)>) -> Definitions {
-    let built_in = Account::unrestricted().encode();
-    let encoded = accounts.map(|(name, account)| (name, account.encode()));
-    let defined = encoded.filter(|(name, rules)| *name != DEFAULT_USER || *rules != built_in);
-    defined.map(|(name, rules)| (name.to_owned(), rules.as_slice().into())).collect()
+fn definitions<'a>(encoded: impl Iterator<Item = (&'a str, Definition)>) -> Definitions {
+    let defined =
+        encoded.filter(|(name, rules)| *name != DEFAULT_USER || **rules != Account::unrestricted().encode());
+    defined.map(|(name, rules)| (name.to_owned(), rules)).collect()
 }
 
 pub fn definitions_of(everyone: &Everyone) -> Definitions {
-    definitions(everyone.iter().map(|(name, user)| (&**name, &user.account)))
+    definitions(everyone.iter().map(|(name, user)| (&**name, user.encoded().into())))
 }
 
 pub fn set_user(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut ReplyWriter) -> Outcome {
@@ -90,7 +91,7 @@ pub fn save_users(_: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut Re
 /// Applies rules to a user. Returns whether that created it.
 pub fn set(node: &NodeState, name: &str, rules: &[&[u8]]) -> Result<bool, ReplyError> {
     let all_channels = node.authenticator.users.all_channels();
-    commit(node, |table| {
+    commit(node, &[name], |table| {
         let before = match table.get(name) {
             Some(definition) => Some(decode(name, definition)),
             None => (name == DEFAULT_USER).then(Account::unrestricted),
@@ -104,8 +105,9 @@ pub fn set(node: &NodeState, name: &str, rules: &[&[u8]]) -> Result<bool, ReplyE
 }
 
 fn delete(node: &NodeState, names: Args<'_>) -> Result<BTreeSet<String>, ReplyError> {
-    commit(node, |table| {
-        let names = names.iter().filter_map(|name| std::str::from_utf8(name).ok());
+    let names = Vec::from_iter(names.iter().filter_map(|name| std::str::from_utf8(name).ok()));
+    commit(node, &names, |table| {
+        let names = names.iter().copied();
         let remove: BTreeSet<String> =
             names.filter(|name| table.get(name).is_some()).map(str::to_owned).collect();
         Ok((Edit { remove: remove.clone(), ..Edit::default() }, remove))
@@ -116,7 +118,7 @@ fn delete(node: &NodeState, names: Args<'_>) -> Result<BTreeSet<String>, ReplyEr
 fn load(node: &NodeState, editor: &Editor) -> Result<usize, ReplyError> {
     let put = read_file(node, editor, node.authenticator.users.all_channels())?;
     let source = Some(source(node, editor)?);
-    commit(node, |table| {
+    commit(node, &[], |table| {
         let remove = table.entries.keys().cloned().collect();
         Ok((Edit { remove, put: put.clone(), source: source.clone() }, ()))
     })?;
@@ -127,11 +129,11 @@ fn load(node: &NodeState, editor: &Editor) -> Result<usize, ReplyError> {
 fn save(node: &NodeState, editor: &Editor) -> Result<(), ReplyError> {
     // Without a quorum the content could not be recorded, so the file must stay as it is.
     if node.authenticator.file().is_some() {
-        commit(node, |_| Ok((Edit::default(), ())))?;
+        commit(node, &[], |_| Ok((Edit::default(), ())))?;
     }
     acl::write_file(editor, node)?;
     let source = Some(source(node, editor)?);
-    commit(node, |_| Ok((Edit { source: source.clone(), ..Edit::default() }, ())))
+    commit(node, &[], |_| Ok((Edit { source: source.clone(), ..Edit::default() }, ())))
 }
 
 /// What this node would find in its configuration and ACL file if it restarted now.
@@ -141,7 +143,9 @@ fn source(node: &NodeState, editor: &Editor) -> Result<(String, Digests), ReplyE
 
 fn read_file(node: &NodeState, editor: &Editor, all_channels: bool) -> Result<Definitions, ReplyError> {
     let accounts = acl::with_file(editor, node, || node.authenticator.read_file(all_channels))?;
-    Ok(definitions(accounts.iter().map(|(name, account)| (name.as_str(), account))))
+    Ok(definitions(
+        accounts.iter().map(|(name, account)| (name.as_str(), account.encode().as_slice().into())),
+    ))
 }
 
 /// Rules that this build cannot parse give a disabled user without permissions.
@@ -153,36 +157,37 @@ fn decode(name: &str, definition: &Definition) -> Account {
     })
 }
 
-/// Makes this node's users match `wanted`, and treats their connections as the same change on a standalone node does.
-/// `recreated` says whether a user was deleted since this node last saw it.
+/// Makes this node's users match `wanted`. `recreated` says whether a user was deleted since this node last saw it.
 pub fn apply(node: &NodeState, wanted: &Definitions, recreated: impl Fn(&str) -> bool) {
-    let (users, catch_up) = (&node.authenticator.users, &node.authenticator.catch_up);
-    let (present, is_provisional) = (users.everyone(), catch_up.users.borrow().is_behind);
     let mut wanted = wanted.clone();
     wanted
         .entry(DEFAULT_USER.to_owned())
         .or_insert_with(|| Account::unrestricted().encode().as_slice().into());
-    let mut gone: BTreeSet<Arc<str>> =
-        present.keys().filter(|name| !wanted.contains_key(&***name)).cloned().collect();
-    let mut updates = Vec::new();
-    for (name, definition) in &wanted {
-        let before = present.get(name.as_str()).map(|user| &user.account);
-        let is_recreated = name != DEFAULT_USER && recreated(name);
-        if is_recreated {
-            gone.insert(name.as_str().into());
-        } else if before.is_some_and(|before| before.encode() == **definition) {
+    let is_gone =
+        |name: &&Arc<str>| ***name != *DEFAULT_USER && (!wanted.contains_key(&***name) || recreated(name));
+    let gone = node.authenticator.users.everyone().keys().filter(is_gone).cloned().collect();
+    apply_edit(node, &gone, &wanted);
+}
+
+/// Deletes the users that are `gone`, then defines those in `put`. Ends the connections and waits that this forbids.
+pub(super) fn apply_edit(node: &NodeState, gone: &BTreeSet<Arc<str>>, put: &Definitions) {
+    let (users, catch_up) = (&node.authenticator.users, &node.authenticator.catch_up);
+    let (mut updates, is_provisional) = (Vec::new(), catch_up.users.borrow().is_behind);
+    for (name, definition) in put {
+        let before = users.find(name.as_bytes()).filter(|_| !gone.contains(name.as_str()));
+        if before.as_ref().is_some_and(|before| *before.encoded() == **definition) {
             continue;
         }
         let account = decode(name, definition);
         // A login from before the node had caught up counts only if it would succeed now.
-        let logs_out = is_provisional && before.is_some_and(|before| !account.admits_clients_of(before));
-        updates.push(Update { name: name.clone(), account, logs_out: is_recreated || logs_out });
+        let logs_out =
+            is_provisional && before.is_some_and(|before| !account.admits_clients_of(&before.account));
+        updates.push(Update { name: name.clone(), account, logs_out });
     }
-    let changes = users.update(updates, &gone);
-    let mut closing: Vec<Arc<Client>> = Vec::new();
+    let changes = users.update(updates, gone);
+    let mut closing = Vec::new();
     if !gone.is_empty() {
-        let is_gone = |client: &Arc<Client>| client.user().is_some_and(|user| gone.contains(&user));
-        closing.extend(node.clients.all().into_iter().filter(is_gone));
+        closing = node.clients.matching(|client| client.has_user(|user| gone.contains(user)));
     }
     for changed in changes {
         let (Some(before), after) = (changed.before, changed.after) else { continue };

@@ -1,8 +1,8 @@
 //! Requests and renews this node's leases while its clients read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -57,6 +57,8 @@ pub(super) struct Demand {
     /// A key's last write was not known to be confirmed. A leader sends confirmations only with later entries and with
     /// grants.
     unconfirmed: Flag,
+    /// When a client last counted keys, as `ReadLeases::nanos`.
+    counted: AtomicU64,
     /// The leaders that have a request in flight.
     asked: Mutex<BTreeSet<NodeId>>,
 }
@@ -114,6 +116,21 @@ impl Replication {
             return Err(ForwardReason::Uncommitted);
         }
         Ok(stream.reads.leader_time(nanos))
+    }
+
+    /// See `Streams::has_confirmed_writes`.
+    pub(crate) fn leads_or_has_lease(&self, partition: Partition, now: Instant) -> bool {
+        let (leases, view, nanos) = (&self.read_leases, self.view(), self.read_leases.nanos(now));
+        let Some(stream) = self.stream(partition).filter(|_| view.may_serve_at(now)) else { return false };
+        if stream.leads() {
+            return view.map().get(partition).is_some_and(|it| it.leader == view.me());
+        }
+        // Counts that are rarer than renewals, such as an exporter's, cost less without a lease.
+        let pause = Duration::from_nanos(nanos.saturating_sub(leases.demand.counted.swap(nanos, Relaxed)));
+        if !pause.is_zero() && pause < LENGTH / 4 {
+            leases.demand.read.raise();
+        }
+        stream.reads.is_leased_at(nanos)
     }
 
     /// Requests leases from the leaders of the partitions for which this node is in sync. Returns the lease duration.

@@ -82,7 +82,8 @@ impl Context<'_> {
             self.remove_partition(&stores, number.into(), bits);
             return Ok(Vec::new());
         }
-        let (mut taken, mut emptied) = (Vec::with_capacity(self.locks.held.len()), Vec::new());
+        let (mut taken, mut emptied) = (Vec::new(), Vec::new());
+        let mut replaced_in = None;
         for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
             let store = self.registry.get(lock.store()).expect("a locked store exists");
             let goes = match partition {
@@ -91,6 +92,11 @@ impl Context<'_> {
                 None => led(self.locks.lead.as_deref(), self.registry, store, lock.shard()),
             };
             if !goes {
+                continue;
+            }
+            lock.data.journal().flushed(self.stamp.now, self.author);
+            // One shard of each store is always replaced, because that resets the state of the whole keyspace.
+            if replaced_in.replace(store.index()) == Some(store.index()) && lock.data.is_like_new() {
                 continue;
             }
             let keyspace = store.keyspace();
@@ -106,7 +112,6 @@ impl Context<'_> {
                 emptied.push(store.index());
             }
             taken.push(shard);
-            lock.data.journal().flushed(self.stamp.now, self.author);
             store.prefixes.flushed(self.stamp.now);
         }
         self.changed(taken.iter().map(Shard::len).sum());

@@ -292,13 +292,13 @@ fn flush(
     // Only replayed records have this option. Clients cannot use it.
     let is_part = cx.replays() && cursor.word(PARTITION);
     let partition = if is_part { u16::try_from(cursor.integer()?).ok() } else { None };
-    let here = cursor.word("SYNC");
-    if !here {
-        cursor.word("ASYNC");
-    }
+    let is_sync = cursor.word("SYNC");
+    let is_async = !is_sync && cursor.word("ASYNC");
     cursor.end()?;
     let shards = cx.take_stores(stores, partition)?;
-    if here {
+    // Waking the disposal thread costs more than freeing a few keys.
+    let is_small = || shards.iter().map(|shard| shard.entry_bytes()).sum::<usize>() <= 8 << 10;
+    if is_sync || !is_async && is_small() {
         drop(shards);
     } else {
         cx.discard(shards);

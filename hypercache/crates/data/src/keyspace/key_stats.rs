@@ -3,6 +3,7 @@
 //! A shard updates them with every write, and publishes what has changed when it is unlocked. Readers take no
 //! lock.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
@@ -111,9 +112,12 @@ impl KeyStats {
         }
     }
 
-    /// Makes the next `publish` write everything. For a shard that has taken the place of another.
-    pub(super) fn invalidate(&mut self) {
-        *self.changed.get_mut() = ALL_BINS | DEADLINES;
+    /// Makes the next `publish` write all that differs, after two shards have changed places.
+    pub(super) fn invalidate(&mut self, other: &mut Self) {
+        let differing =
+            (0..BINS).map(|bin| u64::from(self.counts[bin] != other.counts[bin]) << bin).sum::<u64>();
+        let changed = differing | DEADLINES | *self.changed.get_mut() | *other.changed.get_mut();
+        (*self.changed.get_mut(), *other.changed.get_mut()) = (changed, changed);
     }
 
     /// Publishes the changes. `expiring` is the number of entries with a deadline.
@@ -169,6 +173,61 @@ impl KeySizes {
     pub fn of_type(&self, kind: usize) -> impl Iterator<Item = (u64, u64)> {
         let bins = self.0.iter().take(BINS).enumerate();
         bins.map(move |(bin, counts)| ((1 << bin) / 2, counts[kind])).filter(|(_, keys)| *keys > 0)
+    }
+}
+
+/// The keys in some shards of a store.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Count {
+    pub keys: usize,
+    /// Keys with a TTL.
+    pub expiring: usize,
+    #[serde(default)]
+    pub sessions: usize,
+    /// The partitions that no node has counted.
+    #[serde(skip)]
+    pub missing_partitions: usize,
+    pub details: Details,
+}
+
+/// The TTLs and sizes of the keys.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Details {
+    /// Hashes that have a field with a TTL.
+    pub subexpiry: usize,
+    pub ttl_sum_ms: u128,
+    pub sizes: KeySizes,
+}
+
+impl Count {
+    /// Reads the published counts of these shards, without locking them.
+    pub fn of(keyspace: &Keyspace, shards: Range<usize>, now: UnixMillis) -> Self {
+        let (mut keys, mut expiring, mut sessions) = (0, 0, 0);
+        let mut details = Details { sizes: keyspace.key_sizes(shards.clone()), ..Details::default() };
+        for shard in shards.filter(|shard| keyspace.census_of(*shard).keys > 0) {
+            let (census, ttl) =
+                (keyspace.census_of(shard), keyspace.mean_deadline(shard).saturating_sub(now));
+            keys += census.keys;
+            expiring += census.expiring;
+            sessions += census.sessions;
+            details.subexpiry += census.expiring_in_part;
+            details.ttl_sum_ms += u128::from(ttl) * census.expiring as u128;
+        }
+        Self { keys, expiring, sessions, missing_partitions: 0, details }
+    }
+
+    /// Adds up the counts of disjoint shards.
+    pub fn sum<'a>(parts: impl Iterator<Item = &'a Self>) -> Self {
+        let mut sum = Self::default();
+        for part in parts.filter(|part| part.keys > 0) {
+            sum.keys += part.keys;
+            sum.expiring += part.expiring;
+            sum.sessions += part.sessions;
+            sum.details.subexpiry += part.details.subexpiry;
+            sum.details.ttl_sum_ms += part.details.ttl_sum_ms;
+            sum.details.sizes.add(&part.details.sizes);
+        }
+        sum
     }
 }
 

@@ -93,6 +93,11 @@ impl<'a> LockedShard<'a> {
         self.shard.compressing.as_deref_mut()
     }
 
+    /// As `Shard::is_like_new`.
+    pub fn is_like_new(&self) -> bool {
+        self.shard.is_like_new(self.keyspace.total.empty_table)
+    }
+
     /// As `Shard::note_access`.
     #[inline]
     pub fn note_access(&mut self, hash: u64) {

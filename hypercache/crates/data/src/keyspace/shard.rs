@@ -576,7 +576,7 @@ impl Shard {
     pub fn take(&mut self, empty: Self) -> Self {
         let mut taken = std::mem::replace(self, empty);
         self.clock = taken.clock;
-        self.key_stats.invalidate();
+        self.key_stats.invalidate(&mut taken.key_stats);
         self.removals = std::mem::take(&mut taken.removals);
         self.journal = std::mem::take(&mut taken.journal);
         self.watches = std::mem::take(&mut taken.watches);
@@ -593,12 +593,19 @@ impl Shard {
         taken
     }
 
+    /// Whether a flush would change nothing but the journal: it has no keys, nothing follows its changes, and it has no
+    /// more overhead than `new_bytes`, which is that of a new shard.
+    pub(super) fn is_like_new(&self, new_bytes: usize) -> bool {
+        let is_followed = self.capture.is_some() || !self.trackers.is_empty() || !self.frozen.is_empty();
+        let has_state = self.usage.is_some() || self.sessions.is_some() || self.compressing.is_some();
+        self.is_empty() && !is_followed && !has_state && self.overhead_bytes() <= new_bytes
+    }
+
     /// Swaps keys, history, journal and captures with the corresponding shard of another keyspace. Watchers and blocked
     /// clients stay and are notified. A missing key replaced by a key that has expired at `now` counts as unchanged.
     pub fn exchange(&mut self, other: &mut Self, now: UnixMillis) {
         std::mem::swap(self, other);
-        self.key_stats.invalidate();
-        other.key_stats.invalidate();
+        self.key_stats.invalidate(&mut other.key_stats);
         self.stop_tracking_indexes();
         other.stop_tracking_indexes();
         // Time must not go backwards for either set of keys.

@@ -153,9 +153,16 @@ impl Selector {
     }
 
     fn allows_key(&self, key: &[u8], read: bool, write: bool) -> bool {
-        self.keys.iter().any(|known| {
+        let allows = |at: usize| {
+            let known = &self.keys[at];
             (known.read || !read) && (known.write || !write) && glob::matches(&known.pattern, key)
-        })
+        };
+        // A few patterns are tried faster than they are looked up.
+        if self.keys.len() <= 2 {
+            (0..self.keys.len()).any(allows)
+        } else {
+            self.key_index.find(key, allows).is_some()
+        }
     }
 
     /// Whether the selector allows reading a key.
@@ -184,7 +191,8 @@ impl Selector {
     }
 
     fn allows_channel(&self, channel: &[u8], pattern: bool) -> bool {
-        self.all_channels || channel_is_among(&self.channels, channel, pattern)
+        let allows = |at: usize| channel_is_among(&self.channels[at..=at], channel, pattern);
+        self.all_channels || self.channel_index.find(channel, allows).is_some()
     }
 }
 

@@ -11,7 +11,7 @@ pub struct Account {
     enabled: bool,
     no_password: bool,
     skip_sanitize: bool,
-    passwords: Vec<Hash>,
+    pub(super) passwords: Vec<Hash>,
     /// Never empty. The first is the root selector, which holds the rules outside parentheses.
     selectors: Vec<Selector>,
 }

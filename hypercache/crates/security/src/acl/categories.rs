@@ -1,5 +1,7 @@
 //! ACL categories and their commands.
 
+use std::sync::LazyLock;
+
 use hypercache_command::Command;
 use hypercache_command::table::table;
 
@@ -42,7 +44,9 @@ pub fn find(name: &[u8]) -> Option<&'static str> {
 
 /// Commands and subcommands of a category.
 pub fn commands(category: &'static str) -> impl Iterator<Item = &'static Command> {
-    table().all().iter().skip(1).filter(move |command| command.spec.categories().contains(&category))
+    static COMMANDS: LazyLock<Vec<(&Command, Vec<&str>)>> =
+        LazyLock::new(|| table().all().iter().skip(1).map(|it| (it, it.spec.categories())).collect());
+    COMMANDS.iter().filter(move |(_, categories)| categories.contains(&category)).map(|(command, _)| *command)
 }
 
 #[cfg(test)]

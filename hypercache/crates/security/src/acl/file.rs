@@ -89,11 +89,6 @@ fn read_rules(rules: &[&[u8]], place: &str, all_channels: bool, errors: &mut Str
     account
 }
 
-/// A user's line, without the line break.
-pub fn line(name: &str, account: &Account) -> Vec<u8> {
-    [b"user ", name.as_bytes(), b" ", &account.text()].concat()
-}
-
 /// Replaces the file atomically with one that lists all users.
 pub fn save(path: &Path, everyone: &Everyone) -> io::Result<()> {
     let directory =
@@ -106,8 +101,8 @@ pub fn save(path: &Path, everyone: &Everyone) -> io::Result<()> {
             // The operator's mode stays. Some file systems have no modes.
             drop(file.set_permissions(old.permissions()));
         }
-        for (name, user) in everyone {
-            file.write_all(&line(name, &user.account))?;
+        for user in everyone.values() {
+            file.write_all(user.line())?;
             file.write_all(b"\n")?;
         }
         file.sync_all()?;

@@ -8,7 +8,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 const DIGITS: usize = 64;
 
 /// The SHA-256 of a password.
-#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, derive_more::Debug)]
 // Redacts the hash.
 #[debug("(hidden)")]
 pub struct Hash([u8; 32]);
@@ -40,7 +40,7 @@ impl Hash {
 
     /// The hash as 64 hexadecimal digits.
     pub fn hex(&self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        self.0.as_chunks().0.iter().map(|half| format!("{:032x}", u128::from_be_bytes(*half))).collect()
     }
 
     /// Whether `hashes` contains this hash. Compares in constant time, so timing does not reveal a partial

@@ -7,6 +7,7 @@ use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_store::Store;
 
+use crate::acl::pattern_index::PatternIndex;
 use crate::acl::stores::Stores;
 use crate::acl::{Fault, absent, categories};
 
@@ -56,6 +57,8 @@ pub struct Selector {
     first_arguments: BTreeMap<u16, Vec<Box<[u8]>>>,
     pub(super) keys: Vec<KeyPattern>,
     pub(super) channels: Vec<Box<[u8]>>,
+    pub(super) key_index: PatternIndex,
+    pub(super) channel_index: PatternIndex,
     pub(crate) stores: Stores,
     rules: Vec<Rule>,
 }
@@ -78,6 +81,8 @@ impl Selector {
             first_arguments: BTreeMap::new(),
             keys: Vec::new(),
             channels: Vec::new(),
+            key_index: PatternIndex::default(),
+            channel_index: PatternIndex::default(),
             stores: Stores::ALL,
             rules: Vec::new(),
         }
@@ -163,12 +168,12 @@ impl Selector {
 
     fn set_keys(&mut self, all: bool) {
         self.all_keys = all;
-        self.keys.clear();
+        (self.keys, self.key_index) = Default::default();
     }
 
     fn set_channels(&mut self, all: bool) {
         self.all_channels = all;
-        self.channels.clear();
+        (self.channels, self.channel_index) = Default::default();
     }
 
     fn set_commands(&mut self, all: bool) {
@@ -200,10 +205,11 @@ impl Selector {
         if has_blanks(pattern) {
             return Err(Fault::Syntax);
         }
-        if let Some(known) = self.keys.iter_mut().find(|known| &*known.pattern == pattern) {
-            known.read |= read;
-            known.write |= write;
+        if let Some(at) = self.key_index.find(pattern, |at| *self.keys[at].pattern == *pattern) {
+            self.keys[at].read |= read;
+            self.keys[at].write |= write;
         } else {
+            self.key_index.insert(pattern, self.keys.len());
             self.keys.push(KeyPattern { pattern: pattern.into(), read, write });
         }
         Ok(())
@@ -216,7 +222,8 @@ impl Selector {
         if has_blanks(channel) {
             return Err(Fault::Syntax);
         }
-        if !self.channels.iter().any(|known| &**known == channel) {
+        if self.channel_index.find(channel, |at| *self.channels[at] == *channel).is_none() {
+            self.channel_index.insert(channel, self.channels.len());
             self.channels.push(channel.into());
         }
         Ok(())

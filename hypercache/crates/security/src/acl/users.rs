@@ -1,13 +1,12 @@
 //! The set of users.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 
-use arc_swap::ArcSwap;
 use hypercache_session::identity::{Identity, UserStatus};
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 
 use crate::acl::Account;
 use crate::acl::account::RuleError;
@@ -21,18 +20,40 @@ pub struct User {
     pub identity: Arc<Identity>,
     /// Its rules.
     pub account: Account,
+    line: OnceLock<Vec<u8>>,
+    encoded: OnceLock<Vec<u8>>,
+}
+
+impl User {
+    /// Its line in `ACL LIST` and in the ACL file.
+    pub fn line(&self) -> &[u8] {
+        self.line
+            .get_or_init(|| [b"user ", self.identity.name().as_bytes(), b" ", &self.account.text()].concat())
+    }
+
+    /// As `Account::encode`.
+    pub fn encoded(&self) -> &[u8] {
+        self.encoded.get_or_init(|| self.account.encode())
+    }
 }
 
 /// A snapshot of all users, by name.
 pub type Everyone = BTreeMap<Arc<str>, Arc<User>>;
 
-/// The node's users. Reads take no lock. The default user always exists.
-#[derive(Debug)]
+/// The node's users. The default user always exists.
+#[derive(Debug, Default)]
 pub struct Users {
-    everyone: ArcSwap<Everyone>,
+    state: RwLock<State>,
     revision: AtomicU64,
-    changing: Mutex<()>,
     all_channels: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Changed in place, unless a snapshot is in use.
+    everyone: Arc<Everyone>,
+    /// See `Users::holder`. Built on first use after a change.
+    holders: OnceLock<HashMap<Hash, Option<Arc<User>>>>,
 }
 
 /// A user before and after a change.
@@ -56,27 +77,9 @@ pub struct Update {
 impl Users {
     /// Starts with only the default user.
     pub fn new(default: Account) -> Self {
-        let user = Arc::new(User { identity: Arc::new(Identity::new(DEFAULT_USER)), account: default });
-        let everyone = BTreeMap::from([(Arc::clone(user.identity.name()), Arc::clone(&user))]);
-        let users = Self {
-            everyone: ArcSwap::default(),
-            revision: AtomicU64::default(),
-            changing: Mutex::default(),
-            all_channels: AtomicBool::new(false),
-        };
-        users.show(everyone, &[user]);
+        let users = Self::default();
+        users.put(DEFAULT_USER, default);
         users
-    }
-
-    /// Publishes a change. The new rules become visible before any user is marked unrestricted.
-    fn show(&self, everyone: Everyone, changed: &[Arc<User>]) {
-        // Checks of previously unrestricted users now look up their rules, and so find the new ones.
-        changed.iter().for_each(|user| user.identity.set_status(UserStatus::Limited));
-        self.everyone.store(Arc::new(everyone));
-        self.revision.fetch_add(1, Release);
-        for user in changed.iter().filter(|user| user.account.is_unrestricted()) {
-            user.identity.set_status(UserStatus::Unrestricted);
-        }
     }
 
     /// Increases after each change to a user's rules.
@@ -86,25 +89,34 @@ impl Users {
 
     /// All users.
     pub fn everyone(&self) -> Arc<Everyone> {
-        self.everyone.load_full()
+        Arc::clone(&self.state.read().everyone)
     }
 
     /// Finds a user by name.
     pub fn find(&self, name: &[u8]) -> Option<Arc<User>> {
-        self.everyone.load().get(std::str::from_utf8(name).ok()?).cloned()
+        self.state.read().everyone.get(std::str::from_utf8(name).ok()?).cloned()
     }
 
     /// The enabled user, other than the default user, that has this password. `None` unless there is exactly
     /// one.
     pub fn holder(&self, password: &[u8]) -> Option<Arc<User>> {
-        let (hash, everyone) = (Hash::of(password), self.everyone.load());
-        // The search continues after the first match, so timing does not reveal its position.
-        let mut holders = everyone.values().filter(|user| {
-            let holds = user.account.has(&hash) && user.account.is_enabled();
-            holds && **user.identity.name() != *DEFAULT_USER
+        let state = self.state.read();
+        let holders = state.holders.get_or_init(|| {
+            let mut holders = HashMap::new();
+            for (_, user) in
+                state.everyone.iter().filter(|(name, it)| ***name != *DEFAULT_USER && it.account.is_enabled())
+            {
+                for hash in &user.account.passwords {
+                    holders
+                        .entry(hash.clone())
+                        .and_modify(|only| *only = None)
+                        .or_insert(Some(Arc::clone(user)));
+                }
+            }
+            holders
         });
-        let first = holders.next().cloned();
-        if holders.next().is_some() { None } else { first }
+        // The map has a random key, so the time of a lookup reveals nothing about a password.
+        holders.get(&Hash::of(password))?.clone()
     }
 
     /// The default user.
@@ -128,28 +140,27 @@ impl Users {
         self.all_channels.store(all, Relaxed);
     }
 
-    /// Applies these rules to a user atomically, creating the user if necessary.
+    /// For tests: applies these rules to a user, creating the user if necessary.
     pub fn change(&self, name: &str, rules: &[&[u8]]) -> Result<Changed, RuleError> {
-        let _changing = self.changing.lock();
-        let mut everyone = Everyone::clone(&self.everyone.load());
-        let before = everyone.get(name).cloned();
         let all_channels = self.all_channels();
-        let (identity, mut account) = match &before {
-            Some(user) => (Arc::clone(&user.identity), user.account.clone()),
-            None => (Arc::new(Identity::new(name)), Account::new(all_channels)),
-        };
+        let mut account =
+            self.find(name.as_bytes()).map_or_else(|| Account::new(all_channels), |it| it.account.clone());
         account.apply_all(rules, all_channels)?;
-        let after = Arc::new(User { identity, account });
-        everyone.insert(Arc::clone(after.identity.name()), Arc::clone(&after));
-        self.show(everyone, &[Arc::clone(&after)]);
-        Ok(Changed { before, after })
+        Ok(self.put(name, account))
+    }
+
+    fn put(&self, name: &str, account: Account) -> Changed {
+        self.update(vec![Update { name: name.to_owned(), account, logs_out: false }], &BTreeSet::new())
+            .remove(0)
     }
 
     /// Atomically deletes the users in `remove`, which must not include the default user, and applies
     /// `updates`.
     pub fn update(&self, updates: Vec<Update>, remove: &BTreeSet<Arc<str>>) -> Vec<Changed> {
-        let _changing = self.changing.lock();
-        let mut everyone = Everyone::clone(&self.everyone.load());
+        // A command that sees a new status waits for this lock before it reads the rules.
+        let mut state = self.state.write();
+        state.holders.take();
+        let everyone = Arc::make_mut(&mut state.everyone);
         let mut gone: Vec<Arc<User>> = remove.iter().filter_map(|name| everyone.remove(name)).collect();
         let mut changes = Vec::new();
         for Update { name, account, logs_out } in updates {
@@ -158,48 +169,27 @@ impl Users {
             let identity = before
                 .as_ref()
                 .map_or_else(|| Arc::new(Identity::new(&name)), |user| Arc::clone(&user.identity));
-            let after = Arc::new(User { identity, account });
+            identity.set_status(if account.is_unrestricted() {
+                UserStatus::Unrestricted
+            } else {
+                UserStatus::Limited
+            });
+            let after = Arc::new(User { identity, account, line: OnceLock::new(), encoded: OnceLock::new() });
             everyone.insert(Arc::clone(after.identity.name()), Arc::clone(&after));
             changes.push(Changed { before, after });
         }
         gone.iter().for_each(|user| user.identity.set_status(UserStatus::Deleted));
-        self.show(everyone, &changes.iter().map(|changed| Arc::clone(&changed.after)).collect::<Vec<_>>());
+        self.revision.fetch_add(1, Release);
         changes
     }
 
-    /// Deletes a user and returns whether it did. The default user cannot be deleted.
-    pub fn delete(&self, name: &[u8]) -> bool {
-        let _changing = self.changing.lock();
-        let mut everyone = Everyone::clone(&self.everyone.load());
-        let known = std::str::from_utf8(name).ok().filter(|name| *name != DEFAULT_USER);
-        let Some(user) = known.and_then(|name| everyone.remove(name)) else { return false };
-        self.everyone.store(Arc::new(everyone));
-        user.identity.set_status(UserStatus::Deleted);
-        true
-    }
-
     /// Replaces all users, and returns the previous ones except the default user. The default user keeps its
-    /// rules unless `accounts` or `default` provides new ones.
-    pub fn replace(&self, accounts: Vec<(String, Account)>, default: Option<Account>) -> Vec<Arc<User>> {
-        let _changing = self.changing.lock();
-        let old = self.everyone();
-        let kept = &self.default_user();
-        let mut everyone = Everyone::new();
-        let fallback = default.unwrap_or_else(|| kept.account.clone());
-        let accounts = std::iter::once((DEFAULT_USER.to_owned(), fallback)).chain(accounts);
-        for (name, account) in accounts {
-            let identity = if name == DEFAULT_USER {
-                Arc::clone(&kept.identity)
-            } else {
-                Arc::new(Identity::new(&name))
-            };
-            everyone.insert(Arc::clone(identity.name()), Arc::new(User { identity, account }));
-        }
-        let changed: Vec<_> = everyone.values().cloned().collect();
-        self.show(everyone, &changed);
-        let gone: Vec<_> =
-            old.values().filter(|user| **user.identity.name() != *DEFAULT_USER).cloned().collect();
-        gone.iter().for_each(|user| user.identity.set_status(UserStatus::Deleted));
+    /// rules unless `accounts` has new ones. The caller excludes other changes.
+    pub fn replace(&self, accounts: Vec<(String, Account)>) -> Everyone {
+        let mut gone = Everyone::clone(&self.everyone());
+        gone.remove(DEFAULT_USER);
+        let updates = accounts.into_iter().map(|(name, account)| Update { name, account, logs_out: false });
+        self.update(updates.collect(), &gone.keys().cloned().collect());
         gone
     }
 }
@@ -219,7 +209,7 @@ mod tests {
         assert!(!eve.identity.is_unrestricted() && Arc::ptr_eq(&eve.identity, &limited.after.identity));
         assert!(users.change("eve", &[b"+@all", b"nonsense"]).is_err());
         assert_eq!(users.find(b"eve").unwrap().account, limited.after.account);
-        assert!(users.delete(b"eve") && !users.delete(b"eve") && !users.delete(b"default"));
+        users.update(Vec::new(), &["eve".into()].into());
         assert!(eve.identity.is_gone());
         assert_eq!(&**users.of(Some(&eve.identity)).identity.name(), DEFAULT_USER);
     }
@@ -228,7 +218,7 @@ mod tests {
     fn replacing_keeps_the_default_user_for_its_sessions() {
         let users = Users::new(Account::unrestricted());
         let (default, eve) = (users.default_user(), users.change("eve", &[]).unwrap().after);
-        let gone = users.replace(vec![("bob".to_owned(), Account::new(false))], None);
+        let gone = users.replace(vec![("bob".to_owned(), Account::new(false))]);
         assert_eq!(gone.len(), 1);
         assert!(eve.identity.is_gone() && users.find(b"eve").is_none() && users.find(b"bob").is_some());
         assert!(Arc::ptr_eq(&default.identity, &users.default_user().identity));

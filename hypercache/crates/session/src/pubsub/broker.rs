@@ -385,7 +385,7 @@ impl Subscriptions {
     }
 
     fn note(&self, topic: Topic) {
-        self.client.subscriptions.set(topic, self.names[topic as usize].len());
+        self.client.note_subscriptions(topic, self.names[topic as usize].len());
     }
 }
 

@@ -9,7 +9,7 @@ use hypercache_config::STORES_MAX;
 
 use crate::buckets::{COUNT_BUCKETS, LAG_BUCKETS, LATENCY_BUCKETS};
 use crate::fault::Fault;
-use crate::meters::cells::{Latencies, Shard, StoreCells};
+use crate::meters::cells::{Durations, Latencies, Shard, StoreCells};
 use crate::meters::names::Names;
 use crate::meters::{ERROR_TYPES, MISS_REASONS, Meters, SCRIPTS};
 use crate::waited::Waited;
@@ -302,10 +302,13 @@ impl StoreTotals {
     }
 
     fn add_cells(&mut self, cells: &StoreCells) {
-        let counts = [&cells.hits, &cells.peer_commands, &cells.changes, &cells.expiry_lag_ms];
-        let expired = [&cells.expired_keys, &cells.expired_fields, &cells.expired_sessions];
-        let counts = counts.into_iter().chain(expired.into_iter().flatten());
-        accumulate(self.counts(), counts.chain(&cells.misses).chain(&cells.expiry_lags));
+        let counts = [&mut self.hits, &mut self.peer_commands, &mut self.changes, &mut self.expiry_lag_ms];
+        accumulate(counts, [&cells.hits, &cells.peer_commands, &cells.changes, &cells.expiry_lag_ms]);
+        accumulate(&mut self.expired_keys, &cells.expired_keys);
+        accumulate(&mut self.expired_fields, &cells.expired_fields);
+        accumulate(&mut self.expired_sessions, &cells.expired_sessions);
+        accumulate(&mut self.misses_by_reason, &cells.misses);
+        accumulate(&mut self.expiry_lags, &cells.expiry_lags);
     }
 
     fn add(&mut self, other: &Self) {
@@ -320,6 +323,25 @@ impl StoreTotals {
     }
 }
 
+impl Meters {
+    /// By ID, the commands that have been called. Only their calls, failures, refusals and execution times are set.
+    pub fn called(&self) -> BTreeMap<usize, CommandTotals> {
+        let (mut called, shards) = (BTreeMap::<_, CommandTotals>::new(), self.all());
+        for (command, failed, durations) in shards.iter().flat_map(|shard| &shard.stores).flat_map(series_of)
+        {
+            let (totals, calls) =
+                (called.entry(command).or_default(), durations.service.buckets.iter().map(load).sum());
+            totals.calls += calls;
+            totals.failed += if failed { calls } else { 0 };
+            totals.execution.add(&durations.execution);
+        }
+        for (command, totals) in &mut called {
+            totals.refused = shards.iter().filter_map(|shard| shard.refused.get(*command)).map(load).sum();
+        }
+        called
+    }
+}
+
 pub(super) fn changes(meters: &Meters, store: usize) -> u64 {
     let names = Arc::clone(&meters.stores.lock());
     let Some((_, base)) = names.get(store) else { return 0 };
@@ -327,16 +349,23 @@ pub(super) fn changes(meters: &Meters, store: usize) -> u64 {
     ever.saturating_sub(base.store.changes)
 }
 
+/// The durations of each command and outcome in a store, with the command's ID and whether it has failed.
+fn series_of(cells: &StoreCells) -> Vec<(usize, bool, &Durations)> {
+    let mut found = Vec::new();
+    for (command, cells) in cells.commands.get().map_or_default(|all| &**all).iter().enumerate() {
+        let Some(cells) = cells.get() else { continue };
+        found.push((command, false, &cells.ok));
+        found.extend(cells.failed.get().map(|durations| (command, true, &**durations)));
+    }
+    found
+}
+
 fn add_series(all: &mut BTreeMap<(usize, usize, bool), Series>, store: usize, cells: &StoreCells) {
-    let commands = cells.commands.get().into_iter().flat_map(|commands| commands.iter().enumerate());
-    for (command, cells) in commands.filter_map(|(index, cells)| Some((index, cells.get()?))) {
-        let failed = cells.failed.get().map(|durations| (true, &**durations));
-        for (failed, durations) in [(false, &cells.ok)].into_iter().chain(failed) {
-            let new = || Series { store, command, failed, ..Series::default() };
-            let series = all.entry((store, command, failed)).or_insert_with(new);
-            series.service.add(&durations.service);
-            series.execution.add(&durations.execution);
-        }
+    for (command, failed, durations) in series_of(cells) {
+        let new = || Series { store, command, failed, ..Series::default() };
+        let series = all.entry((store, command, failed)).or_insert_with(new);
+        series.service.add(&durations.service);
+        series.execution.add(&durations.execution);
     }
 }
 

@@ -22,22 +22,27 @@ pub enum Format {
 
 impl Page {
     pub(crate) fn text(&self, format: Format) -> String {
-        let mut out = String::new();
+        let mut out = String::with_capacity(100 * self.stored_series());
         self.write(&mut out, format).expect("writing to a String cannot fail");
         out
     }
 
     fn write(&self, out: &mut String, format: Format) -> fmt::Result {
         let is_open = format == Format::OpenMetrics;
-        let mut yielder = Yielder::begin();
+        let (mut yielder, mut joined) = (Yielder::begin(), String::new());
         for Family { info: MetricInfo { name, help, kind, .. }, series } in &self.families {
             let family = name.strip_suffix("_total").filter(|_| is_open).unwrap_or(name);
             writeln!(out, "# HELP {family} {help}\n# TYPE {family} {}", kind.as_str())?;
+            // All series of a histogram have the same bounds.
+            let mut bounds = None;
             for Series { labels, value } in series {
-                let labels = joined(labels);
+                join(labels, &mut joined);
                 match value {
-                    Value::Number(number) => writeln!(out, "{name}{} {number}", braced(&labels))?,
-                    Value::Histogram(histogram) => write_histogram(out, name, &labels, histogram, is_open)?,
+                    Value::Number(number) => write_sample(out, [name, ""], &joined, *number)?,
+                    Value::Histogram(histogram) => {
+                        let bounds = bounds.get_or_insert_with(|| bounds_of(histogram, is_open));
+                        write_histogram(out, (name, &joined), histogram, bounds, is_open)?;
+                    }
                 }
                 yielder.step();
             }
@@ -46,24 +51,45 @@ impl Page {
     }
 }
 
-fn write_histogram(out: &mut String, name: &str, labels: &str, of: &Histogram, is_open: bool) -> fmt::Result {
-    let comma = if labels.is_empty() { "" } else { "," };
+fn write_sample(out: &mut String, [name, suffix]: [&str; 2], labels: &str, value: f64) -> fmt::Result {
+    out.extend(if labels.is_empty() {
+        [name, suffix, "", "", " "]
+    } else {
+        [name, suffix, "{", labels, "} "]
+    });
+    // Most values are whole numbers, for which `Display` takes several times as long.
+    if value == f64::from(value as u32) {
+        out.extend([itoa::Buffer::new().format(value as u32), "\n"]);
+        return Ok(());
+    }
+    writeln!(out, "{value}")
+}
+
+fn bounds_of(histogram: &Histogram, is_open: bool) -> Vec<String> {
+    let bounds =
+        histogram.bounds.iter().map(|bound| if is_open { canonical(*bound) } else { bound.to_string() });
+    bounds.chain(["+Inf".to_owned()]).collect()
+}
+
+fn write_histogram(
+    out: &mut String,
+    (name, labels): (&str, &str),
+    of: &Histogram,
+    bounds: &[String],
+    is_open: bool,
+) -> fmt::Result {
+    let start = [name, "_bucket{", labels, if labels.is_empty() { "" } else { "," }, "le=\""].concat();
     let mut count = 0;
-    for (bucket, samples) in of.counts.iter().enumerate() {
+    for (bucket, (samples, bound)) in of.counts.iter().zip(bounds).enumerate() {
         count += samples;
-        let bound = match of.bounds.get(bucket) {
-            Some(bound) if is_open => canonical(*bound),
-            Some(bound) => bound.to_string(),
-            None => "+Inf".to_owned(),
-        };
-        write!(out, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {count}")?;
+        out.extend([&start, bound, "\"} ", itoa::Buffer::new().format(count)]);
         if is_open && let Some(Some(exemplar)) = of.exemplars.get(bucket) {
             write_exemplar(out, exemplar)?;
         }
         out.push('\n');
     }
-    let labels = braced(labels);
-    writeln!(out, "{name}_sum{labels} {}\n{name}_count{labels} {count}", of.sum)
+    write_sample(out, [name, "_sum"], labels, of.sum)?;
+    write_sample(out, [name, "_count"], labels, count as f64)
 }
 
 fn write_exemplar(out: &mut String, Exemplar { ids, ns, at }: &Exemplar) -> fmt::Result {
@@ -72,15 +98,20 @@ fn write_exemplar(out: &mut String, Exemplar { ids, ns, at }: &Exemplar) -> fmt:
     write!(out, " {} {}.{:03}", *ns as f64 / 1e9, at.as_secs(), at.subsec_millis())
 }
 
-fn joined(labels: &[Label]) -> String {
-    let pair = |(name, value): &Label| {
-        format!("{name}=\"{}\"", escape(value.as_bytes()).replace('\\', "\\\\").replace('"', "\\\""))
-    };
-    Vec::from_iter(labels.iter().map(pair)).join(",")
-}
-
-fn braced(labels: &str) -> String {
-    if labels.is_empty() { String::new() } else { format!("{{{labels}}}") }
+fn join(labels: &[Label], joined: &mut String) {
+    joined.clear();
+    for (name, value) in labels {
+        let is_plain = value.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'\\' && byte != b'"');
+        let escaped =
+            (!is_plain).then(|| escape(value.as_bytes()).replace('\\', "\\\\").replace('"', "\\\""));
+        joined.extend([
+            if joined.is_empty() { "" } else { "," },
+            name,
+            "=\"",
+            escaped.as_ref().unwrap_or(value),
+            "\"",
+        ]);
+    }
 }
 
 /// A bucket bound as OpenMetrics requires it.

@@ -1,3 +1,4 @@
+use hypercache_data::keyspace::Keyspace;
 use std::collections::BTreeMap;
 
 use hypercache_data::value::view::ValueRef;
