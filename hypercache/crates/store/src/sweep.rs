@@ -132,11 +132,8 @@ impl Sweeper {
                 let swept = self.sweep_shard(store, shard, now.saturating_add(passed));
                 total.add(swept);
                 pace.step();
-                if !swept.more {
-                    break;
-                }
-                if pace.is_over() {
-                    total.more = true;
+                if !swept.more || pace.is_over() {
+                    total.more |= swept.more;
                     break;
                 }
             }

@@ -157,6 +157,8 @@ pub struct Shard {
     shapes: Shapes,
     /// The sorted hashes of the keys on loan.
     lent: Vec<u64>,
+    /// The hash of the key that an unfinished sweep reached last.
+    last_swept: Option<u64>,
 }
 
 impl Shard {
@@ -186,6 +188,7 @@ impl Shard {
             key_stats: KeyStats::new(),
             shapes: Shapes::default(),
             lent: Vec::new(),
+            last_swept: None,
         }
     }
 

@@ -262,7 +262,16 @@ impl Table {
 
     /// The earliest deadline and its key hash, if it is due at `now`.
     pub fn first_due(&self, now: UnixMillis) -> Option<(UnixMillis, u64)> {
-        let (segment, due) = self.earliest.first().filter(|(_, due)| due.deadline() <= now)?;
+        self.first_due_in(self.earliest.first()?.0, now)
+    }
+
+    /// As `first_due`, but prefers the segment of `hash`, whose entries are probably in the CPU's cache.
+    pub fn next_due(&self, hash: Option<u64>, now: UnixMillis) -> Option<(UnixMillis, u64)> {
+        hash.and_then(|hash| self.first_due_in(self.segment_of(hash), now)).or_else(|| self.first_due(now))
+    }
+
+    fn first_due_in(&self, segment: usize, now: UnixMillis) -> Option<(UnixMillis, u64)> {
+        let due = self.segments[segment].deadlines.first().filter(|due| due.deadline() <= now)?;
         let hash_of = |entry: &Entry| self.hasher.hash(entry.key());
         let is_it = |entry: &Entry| entry.deadline().is_some_and(|deadline| due.is(deadline));
         let entry = self.segments[segment].entries.find(due.hash(), is_it)?;

@@ -14,7 +14,8 @@ pub struct ExpiredFields {
 }
 
 impl Shard {
-    /// Removes up to `budget` keys and fields that have expired by `now`, the longest overdue first.
+    /// Removes up to `budget` keys and fields that have expired by `now`. It finishes a table segment, and then goes to
+    /// the one with the longest overdue key.
     pub fn sweep(&mut self, now: UnixMillis, budget: u64) -> Swept {
         self.sweep_naming(now, budget, &mut |_, _| {}, &mut Vec::new(), None)
     }
@@ -32,7 +33,8 @@ impl Shard {
         let now = self.time(now);
         self.set_time(now);
         let mut swept = Swept::default();
-        while let Some((deadline, hash)) = self.table.first_due(now) {
+        while let Some((deadline, hash)) = self.table.next_due(self.last_swept.take(), now) {
+            self.last_swept = Some(hash);
             if swept.keys >= budget {
                 swept.more = true;
                 return swept;
