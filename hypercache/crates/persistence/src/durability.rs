@@ -368,46 +368,23 @@ mod tests {
 
     use super::*;
 
-    fn with_log(directory: &std::path::Path) -> Durability {
-        let durability = Durability::default();
-        let log = Log::open(Arc::new(RealDisk), directory, 7, LogOptions::default(), 1, b"stores", None);
-        durability.set_log(Arc::new(log.unwrap()));
-        durability
-    }
-
-    fn append(durability: &Durability, fsync: Fsync) -> Sequence {
-        let handling = AppendOptions { store: 0, fsync, compression: Compression::None };
-        durability.log().unwrap().append(b"record", handling)
-    }
-
     #[tokio::test(flavor = "current_thread")]
-    async fn one_wal_write_serves_all_ready_tasks() {
+    async fn one_wal_write_serves_all_ready_tasks_and_fsync_always_waits_for_the_sync() {
         let directory = tempfile::tempdir().unwrap();
-        let durability = Arc::new(with_log(directory.path()));
-        let written = durability.log().unwrap().tally().writes;
-        let waiting: Vec<_> = (0..5)
-            .map(|_| {
-                let durability = Arc::clone(&durability);
-                tokio::spawn(async move {
-                    let sequence = append(&durability, Fsync::Periodic);
-                    wait_for_wal(durability.log().unwrap(), sequence, Fsync::Periodic).await.unwrap();
-                    assert!(durability.log().unwrap().written() >= sequence);
-                })
-            })
-            .collect();
-        for one in waiting {
-            one.await.unwrap();
+        let log = Log::open(Arc::new(RealDisk), directory.path(), 7, LogOptions::default(), 1, b"", None);
+        let log = Arc::new(log.unwrap());
+        for fsync in [Fsync::Always, Fsync::Periodic] {
+            let written = log.tally().writes;
+            let write = |log: Arc<Log>| async move {
+                let handling = AppendOptions { store: 0, fsync, compression: Compression::None };
+                let sequence = log.append(b"record", handling);
+                wait_for_wal(&log, sequence, fsync).await.unwrap();
+                assert!(log.written() >= sequence && (fsync != Fsync::Always || log.synced() >= sequence));
+            };
+            let tasks = (0..5).map(|_| write(Arc::clone(&log)));
+            tasks.collect::<tokio::task::JoinSet<_>>().join_all().await;
+            assert_eq!(log.tally().writes, written + 1);
         }
-        assert_eq!(durability.log().unwrap().tally().writes, written + 1);
-    }
-
-    #[tokio::test]
-    async fn fsync_always_waits_for_the_sync() {
-        let directory = tempfile::tempdir().unwrap();
-        let durability = with_log(directory.path());
-        let sequence = append(&durability, Fsync::Always);
-        wait_for_wal(durability.log().unwrap(), sequence, Fsync::Always).await.unwrap();
-        assert!(durability.log().unwrap().synced() >= sequence);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::keyspace::compression::codec::Encoder;
 use crate::keyspace::compression::encoded::Serialized;
+use crate::keyspace::entry::Entry;
 
 /// A batch is full with this many values or bytes, which take about 50 µs.
 const VALUES_MAX: usize = 8;
@@ -67,7 +68,8 @@ impl Batch {
     }
 
     /// Whether a string seems to be random, encrypted or compressed already, by bytes from all over it.
-    pub(in crate::keyspace) fn looks_random(bytes: &[u8]) -> bool {
+    pub(in crate::keyspace) fn looks_random(entry: &Entry) -> bool {
+        let bytes = entry.plain().and_then(|value| value.as_str()).map(|it| it.bytes()).unwrap_or_default();
         let Some(stride @ 1..) = Some(bytes.len() / PROBED_BYTES) else { return false };
         let mut seen = [false; 256];
         bytes.iter().step_by(stride).take(PROBED_BYTES).for_each(|byte| seen[usize::from(*byte)] = true);

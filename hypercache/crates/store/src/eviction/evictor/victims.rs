@@ -262,8 +262,8 @@ impl Evictor {
         busy: &mut bool,
     ) -> Option<(usize, LockedShard<'a>, u64)> {
         let mut in_use = Vec::new();
-        let mut found = None;
-        while let Some(best) = stripe.pool.take_best() {
+        let found = loop {
+            let Some(best) = stripe.pool.take_best() else { break None };
             let locked = match held.take() {
                 Some((at, shard)) if at == best.shard => Some(shard),
                 other => {
@@ -279,19 +279,16 @@ impl Evictor {
             let rank = shard
                 .rank_at(best.hash, policy, now)
                 .filter(|_| self.may_evict_from((store, among), best.shard));
-            let Some(rank) = rank else {
-                held = Some((best.shard, shard));
-                continue;
-            };
-            // The key was used after it was sampled, and another candidate is now better.
-            if rank < best.rank && stripe.pool.best_rank().is_some_and(|next| next > rank) {
-                stripe.pool.offer(Candidate { rank, ..best });
-                held = Some((best.shard, shard));
-                continue;
+            match rank {
+                // The key was used after it was sampled, and another candidate is now better.
+                Some(rank) if rank < best.rank && stripe.pool.best_rank().is_some_and(|next| next > rank) => {
+                    stripe.pool.offer(Candidate { rank, ..best });
+                }
+                Some(_) => break Some((best.shard, shard, best.hash)),
+                None => {}
             }
-            found = Some((best.shard, shard, best.hash));
-            break;
-        }
+            held = Some((best.shard, shard));
+        };
         in_use.into_iter().for_each(|candidate| stripe.pool.offer(candidate));
         found
     }

@@ -137,10 +137,6 @@ impl Queues {
     }
 }
 
-fn is_random(entry: &Entry) -> bool {
-    entry.plain().and_then(ValueRef::as_str).is_some_and(|string| Batch::looks_random(&string.bytes()))
-}
-
 impl Compressing {
     /// As `written`, for a change in place. Expanding the value has queued it already. A long string does not show that
     /// it was changed, so it is taken out of the queue if a write would have to compress it again.
@@ -158,7 +154,7 @@ impl Compressing {
     pub(in crate::keyspace::shard) fn written(&mut self, hash: u64, entry: &mut Entry, was_compressed: bool) {
         let queues = &mut self.queues;
         match if was_compressed { UNQUEUED } else { entry.mark() } {
-            UNQUEUED if queues.is_candidate(entry) && !(queues.is_evicting && is_random(entry)) => {
+            UNQUEUED if queues.is_candidate(entry) && !(queues.is_evicting && Batch::looks_random(entry)) => {
                 entry.set_mark(if was_compressed { REWRITTEN } else { WRITTEN });
                 queues.written_bytes += entry.plain_bytes() as u64;
                 queues.written.push_back(hash);
@@ -323,8 +319,8 @@ impl Shard {
         if is_candidate && self.is_hot(entry, orders) {
             return self.keep_hot(hash);
         }
-        let is_wanted =
-            entry.is_compressed() || is_candidate && (orders.goal == Goal::Force || !is_random(entry));
+        let is_wanted = entry.is_compressed()
+            || is_candidate && (orders.goal == Goal::Force || !Batch::looks_random(entry));
         if let Some(value) = is_wanted.then(|| self.serialize(entry)).flatten() {
             let (before, plain_bytes) = (entry.encoded().map(<[u8]>::to_vec), value.bytes.len());
             let (copy, encoded) = match &batch.encoder {
