@@ -258,6 +258,19 @@ impl Bench {
         self.run(&words(line))
     }
 
+    /// Everything that a complete scan returns. `command` is what precedes the cursor.
+    pub fn scan(&mut self, command: &str, options: &str) -> Vec<String> {
+        let (mut found, mut cursor) = (Vec::new(), "0".to_owned());
+        loop {
+            let reply = self.run_line(&format!("{command} {cursor} {options}"));
+            found.extend(reply.lines().skip(5).step_by(2).map(str::to_owned));
+            cursor = reply.lines().nth(2).unwrap().to_owned();
+            if cursor == "0" {
+                return found;
+            }
+        }
+    }
+
     /// Runs a command and returns its reply.
     pub fn run<B: AsRef<[u8]>>(&mut self, parts: &[B]) -> String {
         String::from_utf8_lossy(&self.execute(parts).reply).into_owned()

@@ -161,12 +161,11 @@ mod tests {
 
     #[test]
     fn a_difference_excludes_the_members_of_small_and_large_sources() {
-        let (set, mut zset) = (set_of((0..900).rev()), ZSet::new());
-        (0..900).for_each(|number| {
-            _ = zset.set(number.to_string().as_bytes(), -f64::from(number), &Limits::DEFAULT)
-        });
+        let (set, mut zset) = (set_of(0..900), ZSet::new());
+        (0..900)
+            .for_each(|number| _ = zset.set(number.to_string().as_bytes(), number.into(), &Limits::DEFAULT));
         let others = [set_of(0..10), set_of((0..2000).step_by(2)), set_of(800..950)];
-        let expected: Vec<_> = (10..800).rev().filter(|number| number % 2 == 1).map(Element::Int).collect();
+        let expected: Vec<_> = (11..800).step_by(2).map(Element::Int).collect();
         for first in [Source::Set(&set), Source::ZSet(&zset)] {
             let found =
                 difference([first, Source::Nothing].into_iter().chain(others.iter().map(Source::Set)));

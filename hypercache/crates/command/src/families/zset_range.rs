@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use hypercache_data::value::DataType;
-use hypercache_data::value::zset::{Pair, ZSet};
+use hypercache_data::value::zset::ZSet;
 use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::{element_range, integer};
@@ -217,11 +217,6 @@ impl<'a> Query<'a> {
             start..start + taken
         }
     }
-
-    fn for_each<'z>(&self, zset: &'z ZSet, ranks: Range<usize>, visit: impl FnMut(Pair<'z>)) {
-        let pairs = zset.range(ranks);
-        if self.reverse { pairs.rev().for_each(visit) } else { pairs.for_each(visit) }
-    }
 }
 
 fn write_range(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, fixed: Fixed) -> Outcome {
@@ -246,12 +241,9 @@ fn zrangestore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
     let query = Query::parse(args, Fixed { ends_at: 3, stores: true, ..Fixed::default() })?;
     let (mut stored, limits, memory) = (ZSet::new(), cx.limits(), cx.memory());
     if let Some(zset) = cx.read_collection::<ZSet>(&args[2])? {
-        let mut bytes = 0;
-        query.for_each(zset, query.ranks(zset), |pair| bytes += element_bytes(pair.member.text_len()));
-        let _reserved = memory.scratch(bytes)?;
-        query.for_each(zset, query.ranks(zset), |pair| {
-            stored.set(&pair.member.bytes(), pair.score, &limits);
-        });
+        let pairs = || zset.range(query.ranks(zset));
+        let _reserved = memory.scratch(pairs().map(|pair| element_bytes(pair.member.text_len())).sum())?;
+        stored = ZSet::of(pairs().collect(), &limits);
     }
     store(cx, &args[1], stored, reply, "zrangestore")
 }

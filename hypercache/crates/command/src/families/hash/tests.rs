@@ -182,35 +182,16 @@ fn large_hashes_are_dropped_later_in_steps() {
     assert!(bench.garbage("DEL h").is_empty());
 }
 
-/// Everything that a complete scan returns.
-fn scanned(bench: &mut Bench, options: &str) -> Vec<String> {
-    let (mut found, mut cursor) = (Vec::new(), "0".to_owned());
-    loop {
-        let reply = bench.run_line(&format!("HSCAN h {cursor} {options}"));
-        let words: Vec<&str> = reply.split("\r\n").collect();
-        found.extend(
-            words[4..]
-                .iter()
-                .filter(|word| !word.starts_with('$') && !word.is_empty())
-                .map(|word| word.to_string()),
-        );
-        cursor = words[2].to_owned();
-        if cursor == "0" {
-            return found;
-        }
-    }
-}
-
 #[test]
 fn a_scan_finds_all_fields() {
     let mut bench = Bench::new();
     for n in 0..1000 {
         bench.run_line(&format!("HSET h f{n} v{n}"));
     }
-    assert_eq!(scanned(&mut bench, "COUNT 7").len(), 2000);
-    assert_eq!(scanned(&mut bench, "NOVALUES").into_iter().collect::<BTreeSet<_>>().len(), 1000);
-    assert_eq!(scanned(&mut bench, "MATCH f1?"), scanned(&mut bench, "COUNT 5000 MATCH f1?"));
-    assert_eq!(scanned(&mut bench, "MATCH f1? NOVALUES").len(), 10);
+    assert_eq!(bench.scan("HSCAN h", "COUNT 7").len(), 2000);
+    assert_eq!(bench.scan("HSCAN h", "NOVALUES").into_iter().collect::<BTreeSet<_>>().len(), 1000);
+    assert_eq!(bench.scan("HSCAN h", "MATCH f1?"), bench.scan("HSCAN h", "COUNT 5000 MATCH f1?"));
+    assert_eq!(bench.scan("HSCAN h", "MATCH f1? NOVALUES").len(), 10);
     bench.table(&[
         ("HSCAN none 0 NONSENSE", "*2 $1 0 *0"),
         ("HSCAN h 9007199254740992", "*2 $1 0 *0"),

@@ -178,16 +178,7 @@ fn a_scan_finds_all_members() {
         bench.run_line(&format!("SADD s m{n}"));
     }
     for options in ["COUNT 1", "COUNT 100", "MATCH m*"] {
-        let (mut found, mut cursor) = (Vec::new(), "0".to_owned());
-        loop {
-            let reply = bench.run_line(&format!("SSCAN s {cursor} {options}"));
-            let words: Vec<&str> = reply.split("\r\n").collect();
-            found.extend(words[4..].iter().filter(|word| word.starts_with('m')).map(|word| word.to_string()));
-            cursor = words[2].to_owned();
-            if cursor == "0" {
-                break;
-            }
-        }
+        let found = bench.scan("SSCAN s", options);
         let different: BTreeSet<_> = found.iter().collect();
         assert_eq!((found.len(), different.len()), (1000, 1000), "{options}");
     }

@@ -147,18 +147,8 @@ fn a_scan_returns_members_with_scores() {
     for number in 0..500 {
         bench.run_line(&format!("ZADD big {number} m{number}"));
     }
-    let (mut seen, mut cursor) = (BTreeSet::new(), "0".to_owned());
-    loop {
-        let reply = bench.run_line(&format!("ZSCAN big {cursor} COUNT 7"));
-        let words: Vec<&str> = reply.split("\r\n").collect();
-        let members = words[4..].iter().filter(|word| word.starts_with('m'));
-        seen.extend(members.map(|member| member.to_string()));
-        cursor = words[2].to_owned();
-        if cursor == "0" {
-            break;
-        }
-    }
-    assert_eq!(seen.len(), 500);
+    let found = bench.scan("ZSCAN big", "COUNT 7");
+    assert_eq!(found.iter().step_by(2).collect::<BTreeSet<_>>().len(), 500);
 }
 
 #[test]

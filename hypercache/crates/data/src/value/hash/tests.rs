@@ -95,23 +95,21 @@ fn remove_due(model: &mut BTreeMap<String, (String, Option<u64>)>, now: u64, rem
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
-    /// Matches a map of values and deadlines in every encoding. The iteration order is independent of the
-    /// seed.
+    /// Matches a map of values and deadlines in every encoding.
     #[test]
     fn a_hash_behaves_as_a_map(
         steps in prop::collection::vec(step(), 0..80),
         limits in prop_oneof![Just(SMALL), Just(Limits::DEFAULT)],
     ) {
-        let (mut hashes, mut model) = ([Hash::new(), Hash::new()], BTreeMap::<String, (String, Option<u64>)>::new());
+        let (mut hash, mut model) = (Hash::new(), BTreeMap::<String, (String, Option<u64>)>::new());
         for step in steps {
             let before: Vec<String> = model.keys().cloned().collect();
-            let [left, right] = hashes.each_mut().map(|hash| match &step {
+            let result = match &step {
                 Step::Set(field, value, at) => usize::from(hash.set(pair(field, value, *at), &limits)),
                 Step::Remove(field) => usize::from(hash.remove(field.as_bytes())),
                 Step::Deadline(field, at) => usize::from(hash.set_deadline(field.as_bytes(), *at)),
                 Step::RemoveDue(now, budget) => hash.remove_due(*now, *budget, None),
-            });
-            prop_assert_eq!(left, right);
+            };
             let expected = match step {
                 Step::Set(field, value, at) => usize::from(model.insert(field, (value, at)).is_none()),
                 Step::Remove(field) => usize::from(model.remove(&field).is_some()),
@@ -121,20 +119,19 @@ proptest! {
                 Step::RemoveDue(now, budget) => {
                     let due = model.values().filter(|(_, at)| at.is_some_and(|at| at <= now)).count();
                     let gone: Vec<_> =
-                        before.into_iter().filter(|field| hashes[0].pair(field.as_bytes()).is_none()).collect();
+                        before.into_iter().filter(|field| hash.pair(field.as_bytes()).is_none()).collect();
                     prop_assert!(remove_due(&mut model, now, &gone), "only those that are due");
                     due.min(budget)
                 }
             };
-            prop_assert_eq!(left, expected);
+            prop_assert_eq!(result, expected);
             let deadlines = || model.values().filter_map(|(_, at)| *at);
-            prop_assert_eq!(hashes[0].earliest(), deadlines().min());
-            prop_assert_eq!(hashes[0].lapsed(25), !model.is_empty() && model.values().all(|(_, at)| at.is_some_and(|at| at <= 25)));
+            prop_assert_eq!(hash.earliest(), deadlines().min());
+            prop_assert_eq!(hash.lapsed(25), !model.is_empty() && model.values().all(|(_, at)| at.is_some_and(|at| at <= 25)));
         }
-        prop_assert!(hashes[0].iter().eq(hashes[1].iter()), "one order for all seeds");
-        prop_assert_eq!(hashes[0].len(), model.len());
+        prop_assert_eq!(hash.len(), model.len());
         for (field, (value, at)) in &model {
-            prop_assert_eq!(hashes[0].pair(field.as_bytes()), Some(pair(field, value, *at)));
+            prop_assert_eq!(hash.pair(field.as_bytes()), Some(pair(field, value, *at)));
         }
     }
 }

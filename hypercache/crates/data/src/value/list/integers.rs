@@ -23,11 +23,12 @@ impl Integers {
         Self { bytes: Counted::default(), weight: [0; 2], width: 1 }
     }
 
-    /// Returns `None` if the entries need another form; see `try_put`.
+    /// Returns `None` unless the entries are such integers, and take no more space in this form.
     pub(super) fn of(entries: Entries<'_>) -> Option<Self> {
         let numbers = entries.iter().map(|element| u64::try_from(element.number()?).ok());
         let width = width_le(numbers.clone().try_fold(1, |bits, number| Some(bits | number?))?);
-        let weight = u16::try_from(entries.weight).ok().filter(|_| entries.len * width <= entries.weight)?;
+        let weight =
+            u16::try_from(entries.weight).ok().filter(|_| entries.len * width <= entries.bytes.len())?;
         let mut bytes = Vec::with_capacity(entries.len * width);
         numbers.flatten().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()[..width]));
         Some(Self {

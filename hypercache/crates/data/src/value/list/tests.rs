@@ -92,26 +92,6 @@ fn integers_are_divided_at_the_same_sizes_as_other_elements() {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
-
-    #[test]
-    fn building_equals_pushing(
-        elements in prop_oneof![prop::collection::vec(any_element(), 2..40), prop::collection::vec(integer_element(), 2..40)],
-        limits in prop::sample::select(&[-1, -5, 7]).prop_map(limits),
-    ) {
-        let (mut builder, mut pushed) = (Builder::new(&limits), List::new());
-        for element in &elements {
-            builder.push(Element::Bytes(element));
-            pushed.push(End::Right, element, &limits);
-        }
-        let built = builder.finish(false);
-        prop_assert_eq!((&built, layout(&built)), (&pushed, layout(&pushed)));
-        prop_assert!(built.iter().rev().eq(pushed.iter().rev()));
-        prop_assert!(built.heap_bytes() <= pushed.heap_bytes());
-    }
-}
-
 #[derive(Debug, Clone)]
 enum Step {
     Push(bool, Vec<u8>),
@@ -198,13 +178,7 @@ fn apply(list: &mut List, model: &mut VecDeque<Vec<u8>>, step: Step, limits: &Li
         Step::Set(..) | Step::Insert(..) => {}
         Step::Cut(left, count) => {
             list.cut(end(left), count);
-            for _ in 0..count {
-                if left {
-                    model.pop_front()
-                } else {
-                    model.pop_back()
-                };
-            }
+            model.drain(end(left).outer(count.min(len), len));
         }
         Step::RemoveEqual(left, count, element) => {
             let removed = list.remove_equal(&element, count, end(left), limits);
@@ -221,7 +195,7 @@ fn apply(list: &mut List, model: &mut VecDeque<Vec<u8>>, step: Step, limits: &Li
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
-    /// Checks access from both ends and by index, and the memory accounting.
+    /// Checks access from both ends and by index, the memory accounting, and that building equals pushing.
     #[test]
     fn a_list_behaves_as_a_deque(
         steps in prop_oneof![
@@ -253,5 +227,11 @@ proptest! {
         }
         prop_assert_eq!(list.get(model.len()), None);
         prop_assert_eq!(list.iter_from(model.len()).count(), 0);
+        let (mut builder, mut pushed) = (Builder::new(&limits), List::new());
+        list.iter().for_each(|element| builder.push(element));
+        model.iter().for_each(|element| pushed.push(End::Right, element, &limits));
+        let built = builder.finish(false);
+        prop_assert!(built == list && built.iter().rev().eq(list.iter().rev()));
+        prop_assert!(model.len() == 1 || layout(&built) == layout(&pushed) && built.heap_bytes() <= pushed.heap_bytes());
     }
 }

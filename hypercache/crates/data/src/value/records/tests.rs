@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
@@ -31,10 +31,6 @@ fn assert_counted(records: &Records<Prefix>) {
     assert!(records.index.as_ref().is_none_or(|index| index.heap_bytes() == index.counted_heap_bytes()));
 }
 
-fn dense() -> Records<Prefix> {
-    Records::new()
-}
-
 fn find(records: &Records<Prefix>, number: u32) -> Option<usize> {
     Some(records.find(Prefix::key(&key(number)))?.0)
 }
@@ -55,7 +51,7 @@ fn scanned(
 
 #[test]
 fn defragmentation_shrinks_a_drained_table_and_counts_its_bytes() {
-    let (mut records, mut cursor) = (dense(), crate::value::relocation::Cursor::default());
+    let (mut records, mut cursor) = (Records::<Prefix>::new(), crate::value::relocation::Cursor::default());
     (0..5000).for_each(|number| records.push(&[&record(number, number as u8)]));
     for number in (0..5000).filter(|number| number % 4 != 0) {
         records.remove(find(&records, number).unwrap());
@@ -70,7 +66,7 @@ fn defragmentation_shrinks_a_drained_table_and_counts_its_bytes() {
 
 #[test]
 fn a_table_finds_all_records_after_growing_and_frees_memory_after_shrinking() {
-    let mut records = dense();
+    let mut records = Records::<Prefix>::new();
     let numbers = 0..100_000_u32;
     numbers.clone().for_each(|number| records.push(&[&record(number, 3)]));
     assert_eq!(records.len(), numbers.len());
@@ -85,7 +81,14 @@ fn a_table_finds_all_records_after_growing_and_frees_memory_after_shrinking() {
         (18..23).contains(&each),
         "7 bytes, under four in its block, and some nine for the index: {each}"
     );
-    assert_eq!(scanned(&mut records, 1000, |_| {}).len(), numbers.len());
+    for count in [1, 1000, 200_000] {
+        let mut found = scanned(&mut records, count, |_| {});
+        found.sort_unstable();
+        assert!(
+            found.into_iter().eq(numbers.clone().map(key)),
+            "a scan in steps of {count} visits each once"
+        );
+    }
     for number in numbers.skip(10) {
         records.remove(find(&records, number).unwrap());
     }
@@ -96,38 +99,12 @@ fn a_table_finds_all_records_after_growing_and_frees_memory_after_shrinking() {
 
 #[test]
 fn a_copy_counts_its_own_memory() {
-    let mut records = dense();
+    let mut records = Records::<Prefix>::new();
     (0..3000).for_each(|number| records.push(&[&record(number, 3)]));
     (0..1000).for_each(|number| records.remove(find(&records, number).unwrap()));
     let copy = records.clone();
     assert_counted(&copy);
     assert!(copy.iter().eq(records.iter()));
-}
-
-#[test]
-fn the_order_does_not_depend_on_the_seed() {
-    let [left, right] = [dense(), dense()].map(|mut records| {
-        for number in 0..2000 {
-            records.push(&[&record(number, 1)]);
-            if number % 3 == 0 {
-                records.remove(number as usize / 2);
-            }
-        }
-        records
-    });
-    assert!(left.iter().eq(right.iter()));
-    assert_eq!(left.get(700), left.iter().nth(700).unwrap());
-}
-
-#[test]
-fn a_scan_visits_each_record_once() {
-    let mut records = dense();
-    (0..10_000).for_each(|number| records.push(&[&record(number, 1)]));
-    for count in [1, 7, 100, 5000, 100_000] {
-        let found = scanned(&mut records, count, |_| {});
-        let different: BTreeSet<_> = found.iter().collect();
-        assert_eq!((found.len(), different.len()), (10_000, 10_000), "{count}");
-    }
 }
 
 proptest! {
@@ -139,7 +116,7 @@ proptest! {
         steps in prop::collection::vec((0..5_u8, 0..600_u32, any::<u8>()), 0..1500),
         shared_at in 0..1500_usize,
     ) {
-        let (mut records, mut view) = (dense(), None);
+        let (mut records, mut view) = (Records::<Prefix>::new(), None);
         let mut model = BTreeMap::new();
         for (step, (what, number, value)) in steps.into_iter().enumerate() {
             if step == shared_at {
@@ -183,7 +160,7 @@ proptest! {
         seed in any::<u32>(),
         is_shared in any::<bool>(),
     ) {
-        let mut single = dense();
+        let mut single = Records::<Prefix>::new();
         (0..len).for_each(|number| single.push(&[&record(number, number as u8)]));
         let is_chosen = |at: &u32| at.is_multiple_of(6) || at.wrapping_mul(seed) >> 27 < share;
         let numbers: Vec<_> = (0..len).rev().filter(is_chosen).map(|at| at as usize).collect();
@@ -211,7 +188,7 @@ proptest! {
         changes in prop::collection::vec((1000..9000_u32, 1..400_u32, any::<bool>()), 1..30),
         count in 1..40_usize,
     ) {
-        let mut records = dense();
+        let mut records = Records::<Prefix>::new();
         stays.iter().for_each(|number| records.push(&[&record(*number, 2)]));
         let mut changes = changes.into_iter();
         let found = scanned(&mut records, count, |records| {

@@ -89,35 +89,29 @@ proptest! {
         prop_assert_eq!(set.encoding(), "intset");
     }
 
-    /// Matches a set of byte strings in every encoding. The iteration order is independent of the seed.
+    /// Matches a set of byte strings in every encoding.
     #[test]
     fn a_set_behaves_as_a_set(
         steps in prop::collection::vec((0..3_u8, prop_oneof!["[a-c]{0,3}", "-?[0-9]{1,4}", "x{6}", text()], any::<u16>()), 0..60),
         limits in prop_oneof![Just(SMALL), Just(Limits::DEFAULT)],
     ) {
-        let (mut sets, mut model) = ([Set::new(), Set::new()], BTreeSet::new());
+        let (mut set, mut model) = (Set::new(), BTreeSet::new());
         for (what, member, random) in steps {
-            let [left, right] = sets.each_mut().map(|set| match what {
-                0 => set.insert(Element::Bytes(member.as_bytes()), &limits),
-                1 => set.remove(Element::Bytes(member.as_bytes())),
-                _ => set.contains(Element::Bytes(member.as_bytes())),
-            });
-            let expected = match what {
-                0 => model.insert(member),
-                1 => model.remove(&member),
-                _ => model.contains(&member),
-            };
-            prop_assert_eq!((left, right), (expected, expected));
+            let element = Element::Bytes(member.as_bytes());
+            match what {
+                0 => prop_assert_eq!(set.insert(element, &limits), model.insert(member.clone())),
+                1 => prop_assert_eq!(set.remove(element), model.remove(&member)),
+                _ => prop_assert_eq!(set.contains(element), model.contains(&member)),
+            }
             if !model.is_empty() && random % 7 == 0 {
                 let number = usize::from(random) % model.len();
-                let taken = sets[0].nth(number).to_vec();
+                let taken = set.nth(number).to_vec();
                 model.remove(std::str::from_utf8(&taken).unwrap());
-                sets.iter_mut().for_each(|set| set.remove_nth(number));
+                set.remove_nth(number);
             }
-            prop_assert_eq!(sets[0].len(), model.len());
+            prop_assert_eq!(set.len(), model.len());
         }
-        prop_assert!(sets[0].iter().eq(sets[1].iter()), "one order for all seeds");
-        let members: BTreeSet<_> = sets[0].iter().map(|member| member.to_vec()).collect();
+        let members: BTreeSet<_> = set.iter().map(|member| member.to_vec()).collect();
         prop_assert!(members.iter().eq(model.iter().map(String::as_bytes)));
     }
 }

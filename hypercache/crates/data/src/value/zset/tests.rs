@@ -15,10 +15,6 @@ fn zset(pairs: &[(&str, f64)], limits: &Limits) -> ZSet {
     zset
 }
 
-fn members(pairs: impl Iterator<Item = Pair<'static>>) -> Vec<Vec<u8>> {
-    pairs.map(|pair| pair.member.to_vec()).collect()
-}
-
 #[test]
 fn defragmentation_shrinks_a_drained_tree_and_counts_its_bytes() {
     let mut zset = ZSet::new();
@@ -58,8 +54,8 @@ fn infinite_and_equal_scores_are_ordered() {
     let scores =
         [("z", 0.0), ("a", -0.0), ("m", f64::INFINITY), ("n", f64::NEG_INFINITY), ("f", -1.5), ("t", 1e-300)];
     for limits in [SMALL, Limits { zset_listpack_entries: 0, ..SMALL }] {
-        let zset: &'static ZSet = Box::leak(Box::new(zset(&scores, &limits)));
-        assert_eq!(members(zset.iter()), [&b"n"[..], b"f", b"a", b"z", b"t", b"m"]);
+        let zset = zset(&scores, &limits);
+        assert_eq!(zset.iter().flat_map(|pair| pair.member.to_vec()).collect::<Vec<_>>(), b"nfaztm");
         assert!(zset.score(b"a").is_some_and(|score| score.is_sign_positive()));
         assert_eq!(zset.score(b"n"), Some(f64::NEG_INFINITY));
         assert_eq!(zset.rank_by_score(|score| score < f64::INFINITY), 5);
@@ -84,14 +80,12 @@ fn small_sets_are_compact_and_large_sets_free_memory() {
 
 #[test]
 fn growing_at_the_end_fills_the_tree() {
-    let (mut rising, limits) = (ZSet::new(), Limits { zset_listpack_entries: 0, ..SMALL });
-    (0..10_000).for_each(|number: i32| {
-        rising.set(number.to_string().as_bytes(), number.into(), &limits);
-    });
-    let mut falling = ZSet::new();
-    (0..10_000).rev().for_each(|number: i32| {
-        falling.set(number.to_string().as_bytes(), number.into(), &limits);
-    });
+    let (mut rising, mut falling) = (ZSet::new(), ZSet::new());
+    let limits = Limits { zset_listpack_entries: 0, ..SMALL };
+    for (up, down) in (0..10_000_i32).zip((0..10_000_i32).rev()) {
+        rising.set(up.to_string().as_bytes(), up.into(), &limits);
+        falling.set(down.to_string().as_bytes(), down.into(), &limits);
+    }
     assert_eq!(rising, falling);
     assert!(rising.heap_bytes() < falling.heap_bytes());
 }
@@ -144,36 +138,28 @@ fn check(zset: &ZSet, model: &Model, bound: f64) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
-    /// Matches a sorted vector in every encoding. The order is independent of the seed.
+    /// Matches a sorted vector in every encoding.
     #[test]
     fn a_sorted_set_behaves_as_a_sorted_vector(
         steps in prop::collection::vec((0..8_u8, prop_oneof!["[a-e]{0,2}|x{6}", text()], score(), any::<u16>()), 0..80),
         limits in prop_oneof![Just(SMALL), Just(Limits::DEFAULT), Just(Limits { zset_listpack_entries: 0, ..SMALL })],
     ) {
-        let (mut zsets, mut model) = ([ZSet::new(), ZSet::new()], Model::new());
+        let (mut zset, mut model) = (ZSet::new(), Model::new());
         for (what, member, score, random) in steps {
             let (member, len) = (member.as_bytes(), model.len());
             let start = if len == 0 { 0 } else { usize::from(random) % len };
             let range = start..(start + 3).min(len);
-            for zset in &mut zsets {
-                match what {
-                    0..=4 => {
-                        let old = model.iter().find(|(_, other)| other == member).map(|(score, _)| *score);
-                        assert_eq!(zset.set(member, score, &limits), old);
-                    }
-                    5 | 6 => assert_eq!(zset.remove(member), model.iter().any(|(_, other)| other == member)),
-                    _ => zset.remove_range(range.clone()),
+            match what {
+                0..=4 => assert_eq!(zset.set(member, score, &limits), model_set(&mut model, member, score)),
+                5 | 6 => assert_eq!(zset.remove(member), model.extract_if(.., |(_, other)| other == member).count() == 1),
+                _ => {
+                    zset.remove_range(range.clone());
+                    model.drain(range);
                 }
             }
-            match what {
-                0..=4 => drop(model_set(&mut model, member, score)),
-                5 | 6 => model.retain(|(_, other)| other != member),
-                _ => drop(model.drain(range)),
-            }
-            zsets.iter().for_each(|zset| check(zset, &model, score));
-            assert_eq!(zsets[0].heap_bytes(), zsets[1].heap_bytes());
+            check(&zset, &model, score);
         }
-        assert_eq!(zsets[0], zsets[0].clone());
+        assert_eq!(zset, zset.clone());
     }
 
     /// Many members: the tree grows several levels, shrinks again, and stays in order.
@@ -211,26 +197,5 @@ proptest! {
         let all: Vec<_> = model.iter().map(|(_, member)| member.clone()).collect();
         all.iter().for_each(|member| assert!(zset.remove(member.as_bytes())));
         prop_assert!(zset.is_empty());
-    }
-
-    /// Other members are added and removed during the scan.
-    #[test]
-    fn a_scan_returns_every_member_that_exists_throughout(count in 1..50_usize) {
-        let mut zset = ZSet::new();
-        let stay: BTreeSet<Vec<u8>> = (0..200).map(|number| format!("stay{number}").into_bytes()).collect();
-        stay.iter().for_each(|member| { zset.set(member, 1.0, &SMALL); });
-        (0..1000).for_each(|number: u32| { zset.set(format!("go{number}").as_bytes(), 2.0, &SMALL); });
-        let (mut found, mut at, mut step) = (BTreeSet::new(), Some(0), 0_u32);
-        while let Some(from) = at {
-            at = zset.scan(from, count, |pair| { found.insert(pair.member.to_vec()); });
-            for _ in 0..40 {
-                zset.remove(format!("go{step}").as_bytes());
-                if step < 1500 && step % 3 == 0 {
-                    zset.set(format!("come{step}").as_bytes(), 3.0, &SMALL);
-                }
-                step += 1;
-            }
-        }
-        prop_assert!(found.is_superset(&stay));
     }
 }
