@@ -28,7 +28,7 @@ impl Shard {
             self.capture.is_none() && self.frozen.is_empty() && keys.iter().all(|key| self.is_free(key.hash))
         };
         self.sessions.is_none()
-            && self.waits.changed().is_empty()
+            && self.waits.changed.is_empty()
             && keys.iter().filter_map(|key| self.get(*key)).all(is_plain)
             && (!writes || can_change())
     }
