@@ -2,6 +2,7 @@
 
 use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, ClusterBuilder, STABLE_LEADERS, TestNode, text, wire};
+use serde_json::json;
 
 use crate::replica_reads::roles;
 
@@ -58,6 +59,19 @@ fn transactions_and_scripts_share_one_forwarded_batch() {
     let before = batches(node);
     assert_eq!(numbers(&mut client, &"MULTI; INCR m; GET large; EXEC;".repeat(6)), Vec::from_iter(1..=6));
     assert_eq!(batches(node) - before, 3);
+}
+
+#[test]
+fn an_http_batch_is_forwarded_together() {
+    let cluster = builder().yaml(STABLE_LEADERS).start();
+    let node = &cluster[roles(&cluster)[1]];
+    for count in [10, 100] {
+        let items = Vec::from_iter((0..count).map(|at| json!({"key": format!("k{}", at % 5), "value": at})));
+        let before = batches(node);
+        let put = node.request("POST", "/api/cache/batch/put").json(&json!({"items": items}).to_string());
+        assert_eq!((put.send().json()["stored"].as_u64(), batches(node) - before), (Some(count), 1));
+        assert_eq!(node.query("GET k4"), (count - 1).to_string());
+    }
 }
 
 #[test]

@@ -83,7 +83,7 @@ pub async fn get(context: Context<StoreQuery>, body: JsonBody<GetBody>) -> Resul
     let GetBody { keys } = body.parse().await?;
     check(keys.iter().map(String::as_str))?;
     let mut runner = context.runner(context.store(query.store.as_deref())?);
-    runner.require_named("GET")?;
+    ["GET", "GETPTTL"].into_iter().try_for_each(|command| runner.require_named(command))?;
     let read = |at: usize| OwnedArgs::new(["GETPTTL", &keys[at]]);
     let replies = runner.run_batch((0..keys.len()).map(read), |problem| problem.code != "WRONGTYPE").await;
     let items = keys.into_iter().zip(replies).map(found).collect::<Result<Vec<_>, _>>()?;
@@ -124,7 +124,10 @@ pub async fn put(
     let write = |at: usize| {
         strings::set(items[at].key.as_bytes(), &value::stored(&items[at].value), ttls[at], (false, false))
     };
-    let replies = runner.run_batch((0..items.len()).map(write), |_| false).await;
+    let replies = match runner.require_named("SET") {
+        Ok(()) => runner.run_batch((0..items.len()).map(write), |_| false).await,
+        Err(problem) => vec![Err(problem); items.len()],
+    };
     let mut written = Vec::with_capacity(items.len());
     for (PutItem { key, .. }, reply) in items.into_iter().zip(replies) {
         let error = reply.err().map(|problem| format!("{} {}", problem.code, problem.detail));

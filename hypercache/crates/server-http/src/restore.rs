@@ -90,11 +90,16 @@ pub async fn keys(context: Context<KeysQuery>, headers: HeaderMap, body: Body) -
     let commands = parse(&body::read(body, BODY_BYTES_MAX).await?, allowed);
     let commands =
         commands.ok_or_else(|| Problem::bad_request("the body must be RESTORE commands in RESP"))?;
-    let replies = context.runner(store).run_pipeline(&commands, merge.then_some("BUSYKEY")).await?;
+    let is_fatal = |problem: &Problem| !merge || problem.code != "BUSYKEY";
+    let replies = context.runner(store).exempt().run_batch(commands.into_iter(), is_fatal).await;
+    let replies = replies
+        .into_iter()
+        .map(|it| it.or_else(|problem| if is_fatal(&problem) { Err(problem) } else { Ok(Frame::Null) }));
+    let (replies, mut array) = (replies.collect::<Result<_, _>>()?, Vec::new());
     if !merge {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let array = [format!("*{}\r\n", replies.len()).into_bytes(), replies.concat()].concat();
+    Frame::Array(replies).encode(hypercache_resp::Protocol::Resp3, &mut array);
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], array).into_response())
 }
 

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::http::StatusCode;
-use bytes::Bytes;
 use hypercache_cluster_routing::Outbox;
-use hypercache_cluster_routing::forward::outbox::Delivered;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Flow, error};
@@ -159,30 +157,35 @@ impl<'a> Runner<'a> {
         parts: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<Frame, Problem> {
         let args = OwnedArgs::new(parts);
-        self.session.rules.exempt();
-        self.run_resolved(table().resolve(args.view()), &args).await
+        self.exempt().run_resolved(table().resolve(args.view()), &args).await
     }
 
-    /// Runs the commands of a route as a pipeline: they share their round trips to other nodes, and their wait for the
-    /// WAL and the replicas. Returns no further replies after a failure that `is_fatal`.
+    /// Runs commands as a pipeline: they share their round trips to other nodes, and their wait for the WAL and the
+    /// replicas. Stops after a failure that `is_fatal`. The caller checks whether the commands are renamed or disabled.
     pub async fn run_batch(
         &mut self,
         commands: impl Iterator<Item = OwnedArgs>,
-        is_fatal: fn(&Problem) -> bool,
+        is_fatal: impl Fn(&Problem) -> bool,
     ) -> Vec<Result<Frame, Problem>> {
         let mut replies = Replies::default();
         for args in commands {
-            let command = table().resolve(args.view());
-            let reply = match self.require(command) {
-                Ok(()) => self.start(command, &args, &mut replies).await,
-                Err(problem) => Err(problem),
-            };
-            if replies.all.push_mut(reply).as_ref().is_err_and(is_fatal) {
+            let checked = replies.complete;
+            let reply = self.start(table().resolve(args.view()), &args, &mut replies).await;
+            let mut new = replies.all[checked..replies.complete].iter().chain([&reply]);
+            let stops = new.any(|reply| reply.as_ref().is_err_and(&is_fatal));
+            replies.all.push(reply);
+            if stops {
                 break;
             }
         }
         self.complete(&mut replies).await;
         replies.all
+    }
+
+    /// Exempts the commands of a backup or a restore from the client rules.
+    pub fn exempt(&mut self) -> &mut Self {
+        self.session.rules.exempt();
+        self
     }
 
     async fn run_resolved(&mut self, command: &'static Command, args: &OwnedArgs) -> Result<Frame, Problem> {
@@ -245,28 +248,27 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Makes the replies final: waits for the forwarded commands, and for the commit.
+    /// Makes the replies final: waits for the forwarded commands, the WAL and the replicas. Then reports the commands.
     async fn complete(&mut self, replies: &mut Replies) {
         let first = std::mem::replace(&mut replies.complete, replies.all.len());
         if first == replies.complete {
             return;
         }
-        for (delivered, (at, writes)) in self.deliver().await.into_iter().zip(replies.forwarded.drain(..)) {
-            replies.all[at] =
-                delivered.reply.map_err(Problem::from).and_then(|reply| self.read(writes, &reply));
+        if let Some(outbox) = self.session.routing.outbox.take::<Outbox>() {
+            for (one, (at, writes)) in outbox.deliver().await.into_iter().zip(replies.forwarded.drain(..)) {
+                one.measure(&*self.state.executor, &mut self.session);
+                replies.all[at] =
+                    one.reply.map_err(Problem::from).and_then(|reply| self.read(writes, &reply));
+            }
         }
         // A failed command may still have written something.
-        if let Err(problem) = self.commit().await {
-            replies.all[first..].fill(Err(problem));
+        if let Some(due) = self.session.take_pending_commit() {
+            let (durability, meters) = (&self.state.durability, self.state.telemetry.meters());
+            if let Err(failure) = durability.commit_batch(&due, &mut self.session, meters).await {
+                replies.all[first..].fill(Err(Problem::not_durable(&failure)));
+            }
         }
-    }
-
-    /// Sends the commands that wait to be forwarded, and returns their replies in order.
-    async fn deliver(&mut self) -> Vec<Delivered> {
-        let Some(outbox) = self.session.routing.outbox.take::<Outbox>() else { return Vec::new() };
-        let delivered = Box::pin(outbox.deliver()).await;
-        delivered.iter().for_each(|one| one.measure(&*self.state.executor, &mut self.session));
-        delivered
+        self.state.executor.settle(&mut self.session);
     }
 
     /// Whether a command may change data when it is sent now.
@@ -278,70 +280,6 @@ impl<'a> Runner<'a> {
             }
             _ => is_write(command),
         }
-    }
-
-    /// Runs a restore's data commands as a pipeline, on a new runner, and returns their replies. Fails if a command
-    /// fails. A command that fails with the error code `tolerated` gets a null reply instead.
-    pub async fn run_pipeline(
-        &mut self,
-        commands: &[OwnedArgs],
-        tolerated: Option<&str>,
-    ) -> Result<Vec<Bytes>, Problem> {
-        if self.state.pause.holds(true) {
-            self.wait(true).await?;
-        }
-        self.session.rules.exempt();
-        self.session.thread = Thread::Own;
-        let mut replies = vec![Bytes::from_static(b"_\r\n"); commands.len()];
-        let mut reply = ReplyWriter::new(Protocol::Resp3);
-        for (position, args) in commands.iter().enumerate() {
-            let command = table().resolve(args.view());
-            loop {
-                match self.execute(command, args, &mut reply) {
-                    Ok(Flow::Hold) => self.deliver_all(&mut replies, tolerated).await?,
-                    Ok(_) => {
-                        if !reply.bytes().is_empty() {
-                            replies[position] = Bytes::copy_from_slice(reply.bytes());
-                        }
-                        break;
-                    }
-                    Err(problem) if Some(problem.code) == tolerated => break,
-                    Err(problem) => return Err(problem),
-                }
-                tokio::task::yield_now().await;
-            }
-            reply.truncate(0);
-        }
-        self.deliver_all(&mut replies, tolerated).await?;
-        self.commit().await.map(|()| replies)
-    }
-
-    /// Stores the replies of the forwarded commands by position.
-    async fn deliver_all(&mut self, replies: &mut [Bytes], tolerated: Option<&str>) -> Result<(), Problem> {
-        let mut outcome = Ok(());
-        for delivered in self.deliver().await {
-            let position = delivered.call().position as usize;
-            match delivered.reply {
-                Ok(reply) => replies[position] = reply,
-                Err(error) if Some(error.prefix) == tolerated => {}
-                Err(error) => outcome = outcome.and(Err(error)),
-            }
-        }
-        // After a leader has not responded, the pipeline can be repeated.
-        outcome.map_err(|error| {
-            if error.is_outcome_unknown() { Problem::unavailable("ERR", error.text) } else { error.into() }
-        })
-    }
-
-    /// Waits until the writes so far are persisted and replicated, and reports their commands.
-    async fn commit(&mut self) -> Result<(), Problem> {
-        let (durability, meters) = (&self.state.durability, self.state.telemetry.meters());
-        let committed = match self.session.take_pending_commit() {
-            Some(due) => durability.commit_batch(&due, &mut self.session, meters).await,
-            None => Ok(()),
-        };
-        self.state.executor.settle(&mut self.session);
-        committed.map_err(|failure| Problem::not_durable(&failure))
     }
 
     /// Waits for the reply to a parked command: a forwarded `WATCH` or `EXEC`, or an admin command.

@@ -4,9 +4,9 @@
 //! event is sampled if a point of a Poisson process falls into it. Frequent events and large events therefore get half
 //! of the samples each, and an event that is not sampled costs one subtraction.
 //!
-//! With a budget of K, the first K events are counted exactly, and the n-th is then sampled with probability
-//! K / (K + n). That holds the relative error of the totals constant. The threads of a node can share n. So that recent
-//! rates stay useful, a thread's probability never falls below K / 200 samples per second, nor below `PROBABILITY_MIN`.
+//! With a budget of K, the first K events are counted exactly, and the n-th is then sampled with probability about K / n.
+//! That holds the relative error of the totals constant. The threads of a node can share n. So that recent rates stay
+//! useful, a thread's probability never falls below K / 200 samples per second, nor below `PROBABILITY_MIN`.
 
 use std::cell::{Cell, RefCell};
 use std::sync::atomic::AtomicU64;
@@ -50,14 +50,9 @@ struct State {
     random: u64,
 }
 
-impl Default for Sampler {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl Sampler {
     /// A sampler that takes its seed from its address and the time of its first event.
+    #[expect(clippy::new_without_default, reason = "samplers are constant thread-locals")]
     pub const fn new() -> Self {
         Self::seeded(0)
     }
@@ -162,41 +157,30 @@ mod tests {
     }
 
     #[test]
-    fn one_percent_of_the_events_or_of_the_amount_is_estimated_within_five_percent() {
-        let (sampler, mut random) = (Sampler::seeded(1), 2);
-        let (mut exact, mut estimates, mut samples) = ([0.0; 3], [Estimate::default(); 3], 0);
-        for number in 0..5_000_000 {
-            let (class, amount) = event(&mut random);
-            exact[class] += amount as f64;
-            if let Some(weight) = sampler.sample(amount, crate::prefixes::Settings::SAMPLES, number / 1000) {
-                estimates[class].add(amount as f64, weight, 1);
-                samples += 1;
+    fn one_percent_of_the_events_or_of_the_amount_is_estimated_within_five_percent_by_any_number_of_threads()
+    {
+        for threads in [1, 4] {
+            let (samplers, mut random) = (Vec::from_iter((1..=threads).map(Sampler::seeded)), 2);
+            let (mut exact, mut estimates, mut samples) = ([0.0; 3], [Estimate::default(); 3], 0);
+            let budget = (crate::prefixes::Settings::SAMPLES, &AtomicU64::new(0));
+            for (number, sampler) in (0..5_000_000).zip(samplers.iter().cycle()) {
+                let (class, amount) = event(&mut random);
+                exact[class] += amount as f64;
+                if sampler.is_due(amount) {
+                    estimates[class].add(
+                        amount as f64,
+                        sampler.weigh(amount, budget, number / 1000).unwrap(),
+                        1,
+                    );
+                    samples += 1;
+                }
             }
-        }
-        for (estimate, exact) in estimates.into_iter().zip(exact) {
-            assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
-            assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
-        }
-        assert!(samples < 800_000, "{samples}");
-    }
-
-    #[test]
-    fn threads_that_share_a_budget_take_as_few_samples_as_one_thread() {
-        let (samplers, mut random) = ([1, 2, 3, 4].map(Sampler::seeded), 2);
-        let (shared, mut exact, mut estimate, mut samples) = (AtomicU64::new(0), 0.0, Estimate::default(), 0);
-        for (number, sampler) in (0..5_000_000).zip(samplers.iter().cycle()) {
-            let (class, amount) = event(&mut random);
-            let counted = if class == 0 { amount as f64 } else { 0.0 };
-            exact += counted;
-            if sampler.is_due(amount) {
-                let budget = (crate::prefixes::Settings::SAMPLES, &shared);
-                estimate.add(counted, sampler.weigh(amount, budget, number / 1000).unwrap(), 1);
-                samples += 1;
+            for (estimate, exact) in estimates.into_iter().zip(exact) {
+                assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
+                assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
             }
+            assert!(samples < 800_000, "{samples}");
         }
-        assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
-        assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
-        assert!(samples < 800_000, "{samples}");
     }
 
     #[test]
