@@ -171,8 +171,8 @@ impl<'a> Runner<'a> {
         for args in commands {
             let checked = replies.complete;
             let reply = self.start(table().resolve(args.view()), &args, &mut replies).await;
-            let mut new = replies.all[checked..replies.complete].iter().chain([&reply]);
-            let stops = new.any(|reply| reply.as_ref().is_err_and(&is_fatal));
+            let fails = |reply: &Result<Frame, Problem>| reply.as_ref().is_err_and(&is_fatal);
+            let stops = fails(&reply) || replies.all[checked..replies.complete].iter().any(fails);
             replies.all.push(reply);
             if stops {
                 break;
