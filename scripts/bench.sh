@@ -20,11 +20,10 @@ example) name programs to use instead.
   speed         SET and GET at pipeline depths 1, 16 and 64: throughput, p99 latency and CPU time
                 relative to Valkey. 10 min; requires redis-server and valkey-server (see --redis
                 and --valkey)
-  families      about 150 cases from all command families, relative to Valkey, with the worst and
-                best of each family. 5 min; requires valkey-server. --recent runs the commands that
-                Redis 8 and Valkey 9 added instead, each against the peer that has it. 3 min;
-                requires Redis 8.8 (--redis) and Valkey 9.1 (--valkey)
-  json          the cost of updating one field of a 1 MB JSON document, relative to a 1 KB one. 1 min
+  families      over 600 cases of every feature and interface: CPU time per operation relative to the
+                fastest peer. --only PATTERN selects cases by GROUP/NAME, and --earlier PROGRAM adds
+                another build. 7 min; requires Valkey 9.1 (--valkey), Redis 8.8 (--redis), openssl,
+                and Debian's webdis (--webdis) and redis-redisearch (--redisearch)
   search        vector search on 50,000 real embeddings: HNSW relative to Redis's VSIM at equal
                 recall, FLAT relative to FAISS, and recall after every key has been replaced. 7 min;
                 requires Redis 8.8 (--redis). The first run takes 10 min more, and requires pip,
@@ -50,7 +49,6 @@ example) name programs to use instead.
   loadgen       loadgen against redis-benchmark. 1 min
   telemetry     the overhead of spans, logs and sampling on SET and GET, relative to a node with
                 telemetry off. 10 min
-  scrape        the duration of a scrape with a million keys, relative to a thousand. 1 min
   save-point    the CPU time and disk use of one save point with 300 MB of JSON values, relative to
                 Redis. 3 min; requires Redis 8.8 (--redis)
   replicated    an unsharded store at its leader and at a replica, against a Valkey primary with
@@ -89,10 +87,8 @@ case $what in
   headline) tools+=(valkey-server) ;;
   loadgen | telemetry) ;;
   everyday) smoke=(--rounds 1 --window 0.2 --keys 5000) ;;
-  scrape) smoke=(--rounds 1 --keys 20000) ;;
   speed) smoke=(--rounds 1 --requests 20000 --keys 5000) ;;
-  families) smoke=(--rounds 1 --window 0.02 --keys 2000) ;;
-  json) smoke=(--rounds 1 --window 0.02) ;;
+  families) smoke=(--rounds 1 --window 0.02 --keys 2000 --only ^values/) ;;
   search) smoke=(--rounds 1 --window 0.1 --keys 2000 --queries 100) ;;
   latency) smoke=(--rounds 1 --rate-rounds 1 --window 2 --rates 1000 --many 20000) ;;
   bulk) smoke=(--rounds 1 --keys 20000 --rate 1000 --rest 0) ;;
@@ -140,7 +136,7 @@ for argument in "$@"; do
     */--help | */-h) usage; exit 0 ;;
     headline/*) echo "bench.sh: headline takes no options (see --help)" >&2; exit 2 ;;
     memory-per-key/--list) BINARY=unused options+=(--list) ;;
-    */--smoke) options+=("${smoke[@]}") ;;
+    */--smoke) options=("${smoke[@]}" ${options[@]+"${options[@]}"}) ;;
     *) options+=("$argument") ;;
   esac
 done

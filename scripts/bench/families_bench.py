@@ -1,172 +1,184 @@
-"""Compares commands of all families on a node and on Valkey. Prints the worst and best case of each family, then every case.
+"""Measures the CPU time per operation of every feature and interface, relative to the fastest peer.
 
-With --recent it runs the commands that Redis 8 and Valkey 9 added instead, each against the peer that has it.
-Any error reply fails the run.
-
-Requests are encoded in advance and replies are not parsed, so the client is rarely the bottleneck.
-The node runs with default telemetry.
+`family_setups` lists the servers, the data and the cases. A case fails on an error reply or a timeout. The other
+cases still run, and the exit status is then 1. The node runs with default telemetry.
 """
 
+import contextlib
+import dataclasses
 import itertools
 import os
 import pathlib
-import random
 import re
-import select
+import resource
 import shlex
+import shutil
+import signal
 import statistics
+import sys
 import tempfile
-import time
 
-import family_loads
 import race
-import recent_loads
-from harness.server import Server
+from family_clients import drive, measure, open_client, step
+from family_setups import REDIS, SETUPS, VALKEY, Launch
 from harness.resp import Refused, encoded
 
-# Ends each pipeline: who sees its reply has those of all before it.
-LAST, LAST_REPLY = encoded([b"PING"]), b"+PONG\r\n"
-# Different pipelines of a case.
-PIPELINES = 1000
+NODE, EARLIER = "HyperCache", "earlier build"
+SETUP_SECONDS = 180
 
 
-def commands_of(case, keys, chance, own):
-    """Each as its words. `own` has the values of `{same}` that no other connection uses."""
-    below = {"key": keys, "few": keys // 100, "item": 100}
-    same = chance.choice(own)
-    number = lambda found: str(same if found[1] == "same" else chance.randrange(below[found[1]]))
-    return [[(re.sub(r"\{(same|key|few|item)\}", number, word) if "{" in word else word).encode() for word in words] for words in case]
+@dataclasses.dataclass
+class Result:
+    """`samples` has each side's microseconds per operation, by round. `errors` has the sides that did not finish."""
+
+    group: str
+    name: str
+    stand_in: bool
+    samples: dict = dataclasses.field(default_factory=dict)
+    errors: dict = dataclasses.field(default_factory=dict)
+
+    def ratios(self, side=NODE):
+        peers = [self.samples[peer] for peer in (VALKEY, REDIS) if peer in self.samples]
+        return [ours / theirs for ours, theirs in zip(self.samples.get(side, []), min(peers, key=statistics.median, default=[]))]
+
+    def ratio(self):
+        return statistics.median(self.ratios())
+
+    def row(self, sides):
+        times = [f"{statistics.median(self.samples[side]):,.2f}" if side in self.samples else "-" for side in sides]
+        ratios = [race.spread(self.ratios(side)) for side in sides if side in (NODE, EARLIER)]
+        name = self.name.replace("|", "\\|") + (" (stand-in)" if self.stand_in else "")
+        return f"| {' | '.join([self.group, name, *ratios, *times])} |"
 
 
-class FamilyRace(race.Race):
-    """One whose loads have the commands of a case. `requests`: seconds of a run."""
+@contextlib.contextmanager
+def time_limit(seconds):
+    def expire(*_):
+        raise TimeoutError(f"not finished after {seconds:g} s")
 
-    def prepare(self, load):
-        """Makes the pipelines, and makes sure that no server refuses them."""
-        chance = random.Random(1)
-        own = lambda number: range(number % self.connections, load.keys, self.connections)
-        pipelines = [[command for _ in range(load.pipeline) for command in commands_of(load.command, load.keys, chance, own(number))] for number in range(PIPELINES)]
-        for server in self.servers.values():
-            with server.connect() as connection:
+    signal.signal(signal.SIGALRM, expire)
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def fill(sides, commands):
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(side.connect()).socket for side in sides]
+        for side in sides:
+            stack.enter_context(side.without_errors())
+        for batch in itertools.batched(commands, 5000):
+            drive(dict.fromkeys(sockets, itertools.repeat(encoded(*batch))), 0)
+
+
+def start(stack, setup, programs, chosen):
+    """Starts and fills the sides of a setup, and returns them by name."""
+    directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-families-bench.")))
+    sides, keys = {}, setup.keys or chosen.keys
+    for number, (name, command) in enumerate(programs.items()):
+        if (is_node := name in (NODE, EARLIER)) or name in setup.peers:
+            sides[name] = setup.start(Launch(stack, is_node, [*race.pinned(chosen)[0], *command], directory / str(number), chosen))
+    fill(sides.values(), setup.data(keys))
+    fill([side for name, side in sides.items() if name not in setup.peers], setup.node_data(keys))
+    fill([side for name, side in sides.items() if name in setup.peers], setup.peer_data(keys))
+    return sides
+
+
+def run_case(result, case, sides, keys, chosen):
+    """Runs the sides in turn. The first round opens the connections and warms up, and is not counted."""
+    clients = {}
+    with contextlib.ExitStack() as stack:
+        for number in range(chosen.rounds + 1):
+            for name in race.in_turn(sides, number):
+                if name in result.errors:
+                    continue
+                side, own = sides[name], case if name in (NODE, EARLIER) else case.peer or case
                 try:
-                    connection.ask_all(pipelines[0])
-                except Refused as error:
-                    raise Refused(f"{load.name} on {server.name}: {error}") from None
-        self.prepared = [encoded(*pipeline) + LAST for pipeline in pipelines]
-
-    def measure(self, server, load):
-        with race.alone(server, self.servers):
-            connections = [server.connect() for _ in range(self.connections)]
-            errors = connections[0].info("errorstats")
-            self.drive(connections, self.requests / 5)
-            before, began = server.processor_seconds(), time.monotonic()
-            cases = load.pipeline * self.drive(connections, self.requests)
-            figures = {"throughput": cases / (time.monotonic() - began), "processor": 1e6 * (server.processor_seconds() - before) / cases}
-            if (after := connections[0].info("errorstats")) != errors:
-                raise Refused(f"{load.name} on {server.name}: errors went from {errors} to {after}")
-            for connection in connections:
-                connection.close()
-        return figures
-
-    def drive(self, connections, seconds):
-        """Keeps a pipeline under way on each connection. How many were answered."""
-        pipelines = {one.socket.fileno(): itertools.cycle(self.prepared[at :: len(connections)]) for at, one in enumerate(connections)}
-        end, answered = time.monotonic() + seconds, 0
-        busy = {connection.socket.fileno(): b"" for connection in connections}
-        with select.epoll() as poll:
-            for connection in connections:
-                connection.socket.setblocking(True)
-                connection.socket.sendall(next(pipelines[connection.socket.fileno()]))
-                poll.register(connection.socket, select.EPOLLIN)
-            while busy:
-                ready = poll.poll(60)
-                if not ready:
-                    raise TimeoutError("the server does not respond")
-                goes_on = time.monotonic() < end
-                for descriptor, _ in ready:
-                    got = os.read(descriptor, 1 << 16)
-                    if not got:
-                        raise ConnectionError("the server closed a connection")
-                    busy[descriptor] = (busy[descriptor] + got[-len(LAST_REPLY) :])[-len(LAST_REPLY) :]
-                    if busy[descriptor] == LAST_REPLY:
-                        answered += 1
-                        if goes_on:
-                            busy[descriptor] = b""
-                            os.write(descriptor, next(pipelines[descriptor]))
+                    with time_limit(chosen.limit + chosen.window), side.without_errors():
+                        if number:
+                            result.samples.setdefault(name, []).append(measure(side, clients[name], chosen.window))
                         else:
-                            del busy[descriptor]
-        return answered
+                            clients[name] = open_client(stack, side, own, keys)
+                            step(side, clients[name], 0)
+                except Exception as error:
+                    result.samples.pop(name, None)
+                    # A peer that refuses the case from the start does not have the feature.
+                    lacks = isinstance(error, Refused) and not number and name != NODE
+                    result.errors[name] = None if lacks else f"{type(error).__name__}: {error}"
+                    if not isinstance(error, Refused):
+                        # It may still be busy with this case.
+                        for process in side.processes:
+                            process.kill()
 
 
-def fill(servers, data):
-    commands = ([word.encode() for word in words] for words in data)
-    while some := list(itertools.islice(commands, 1000)):
-        for server in servers.values():
-            with server.connect() as connection:
-                connection.ask_all(some)
+def run_setup(setup, programs, chosen):
+    """Generates the results of the selected cases. Starts the servers again after one has been killed."""
+    named = [(group, name, case) for group, cases in setup.groups.items() for name, case in cases.items()]
+    sides, failure = {}, None
+    with contextlib.ExitStack() as stack:
+        for group, name, case in (one for one in named if re.search(chosen.only, f"{one[0]}/{one[1]}")):
+            if not failure and not (sides and all(one.is_running() for side in sides.values() for one in side.processes)):
+                stack.close()
+                try:
+                    with time_limit(SETUP_SECONDS):
+                        sides = start(stack, setup, programs, chosen)
+                except Exception as error:
+                    failure = f"{type(error).__name__}: {error}"
+            result = Result(group, name, case.stand_in, errors={"the setup": failure} if failure else {})
+            if not failure:
+                run_case(result, case, sides, setup.keys or chosen.keys, chosen)
+            if not result.ratios() and not any(result.errors.values()):
+                result.errors["the peers"] = "no installed peer accepts the case"
+            print(result.row(programs), file=sys.stderr, flush=True)
+            yield result
 
 
-def report(bench, families):
-    """`families`: the loads of each."""
-    ratio = lambda load: statistics.median(bench.ratios(load, "HyperCache", "throughput"))
-    print("\n| family | cases | worst | | median | best | |\n" + "| --- " * 7 + "|")
-    for family, loads in sorted(families.items(), key=lambda item: min(map(ratio, item[1]))):
-        worst, best = min(loads, key=ratio), max(loads, key=ratio)
-        middle = statistics.median(map(ratio, loads))
-        print(f"| {family} | {len(loads)} | {worst.name} | {ratio(worst):.2f} | {middle:.2f} | {best.name} | {ratio(best):.2f} |")
-    others = [name for name in bench.servers if name != bench.base]
-    columns = [(name, measure) for name in others for measure in ("throughput", "processor")]
-    print(f"\n| case | {bench.base}, µs | {' | '.join(f'{name}, {measure}' for name, measure in columns)} |\n" + "| --- " * (2 + len(columns)) + "|")
-    for load in sorted(itertools.chain(*families.values()), key=ratio):
-        print(f"| {load.name} | {bench.middle(load, bench.base, 'processor'):.2f} | {' | '.join(bench.cell(load, *column) for column in columns)} |")
-
-
-def compare(peer, all_families, chosen):
-    """Runs the selected cases against one peer, prints the report, and returns the samples."""
-    words = lambda case: tuple(map(shlex.split, case.split(";")))
-    load = lambda name, case: race.Load(name, words(case), chosen.pipeline, chosen.keys)
-    wanted = lambda *names: any(re.search(chosen.only, name) for name in names)
-    families = {family: [load(*case) for case in cases.items() if wanted(family, case[0])] for family, cases in all_families.items()}
-    families = {family: loads for family, loads in families.items() if loads}
-    if not families:
-        return []
-    programs = {peer: chosen.redis if peer == "Redis" else chosen.valkey, "HyperCache": chosen.node, "earlier build": chosen.earlier}
-    commands = {name: [*race.pinned(chosen)[0], *shlex.split(program)] for name, program in programs.items() if program}
-    with tempfile.TemporaryDirectory(prefix="hypercache-families-bench.") as folder:
-        servers = {name: Server(peer.lower() if name == peer else "hypercache", command, pathlib.Path(folder) / name) for name, command in commands.items()}
-        with race.ready(servers):
-            if chosen.pin:
-                os.sched_setaffinity(0, map(int, chosen.pin.split("/")[1].split(",")))
-            fill(servers, itertools.chain(family_loads.data(chosen.keys), recent_loads.data() if chosen.recent else ()))
-            with servers[peer].connect() as connection:
-                # As it comes, and as a node does for DUMP.
-                connection.ask("CONFIG", "SET", "rdbcompression", "yes")
-            bench = FamilyRace(servers, peer, chosen.window)
-            for one in itertools.chain(*families.values()):
-                bench.prepare(one)
-                bench.run([one], chosen.rounds)
-    print(f"{race.machine()}; {chosen.rounds} rounds; pipeline depth {chosen.pipeline}; throughput and CPU time relative to {peer}: {race.SPREAD}")
-    report(bench, families)
-    print()
-    return bench.rows()
+def report(results, sides):
+    measured = sorted((result for result in results if result.ratios()), key=Result.ratio, reverse=True)
+    if ratios := [result.ratio() for result in measured if not result.stand_in]:
+        print(f"\nMedian of {len(ratios)} cases: {statistics.median(ratios):.2f}. Above 2: {sum(ratio > 2 for ratio in ratios)}.")
+    print("A stand-in has no peer with its feature. It is compared with the nearest plain command, and is not in that median.")
+    groups = {}
+    for result in measured:
+        groups.setdefault(result.group + (" (stand-in)" if result.stand_in else ""), []).append(result)
+    print("\n| Group | Cases | Median | Worst | Worst case |\n" + "| --- " * 5 + "|")
+    for group, members in groups.items():
+        print(f"| {group} | {len(members)} | {statistics.median(map(Result.ratio, members)):.2f} | {members[0].ratio():.2f} | {members[0].name} |")
+    columns = ["Group", "Case", *(side for side in sides if side in (NODE, EARLIER)), *(f"{side}, µs" for side in sides)]
+    print(f"\n| {' | '.join(columns)} |\n" + "| --- " * len(columns) + "|", *(result.row(sides) for result in measured), "", sep="\n")
+    failures = ((side, error, f"{one.group}/{one.name}") for one in results for side, error in one.errors.items() if error)
+    for (side, error), same in itertools.groupby(failures, key=lambda failure: failure[:2]):
+        print(f"FAILED on {side}: {error}", *(name for *_, name in same), sep="\n  ")
 
 
 def main():
     options = race.options(__doc__, valkey=True, pins=True)
-    options.add_argument("--earlier", metavar="COMMAND", help="another build of the node to compare")
-    options.add_argument("--rounds", type=int, default=7)
-    options.add_argument("--window", type=float, default=0.1, help="duration of each run, in seconds")
-    options.add_argument("--pipeline", type=int, default=16, help="pipeline depth, in cases")
-    options.add_argument("--only", default="", metavar="PATTERN", help="regular expression that selects families or cases by name")
-    options.add_argument("--keys", type=int, default=30_000, help="number of keys of each type")
-    options.add_argument("--recent", action="store_true", help="run only the commands and options that Redis 8 and Valkey 9 added")
-    options.add_argument("--redis", default="redis-server", metavar="COMMAND", help="Redis 8.8 or later, for --recent")
+    options.add_argument("--earlier", metavar="COMMAND", help="another build of the node to compare; its failures do not fail the run")
+    options.add_argument("--rounds", type=int, default=3)
+    options.add_argument("--window", type=float, default=0.03, help="least duration of each run, in seconds")
+    options.add_argument("--limit", type=float, default=10, help="seconds after which a run fails")
+    options.add_argument("--only", default="", metavar="PATTERN", help="regular expression that selects cases by GROUP/NAME")
+    options.add_argument("--keys", type=int, default=30_000, help="number of keys of each type in the groups values and recent")
+    options.add_argument("--redis", default="redis-server-8.8", metavar="COMMAND", help="Redis 8.8 or later")
+    options.add_argument("--webdis", default="webdis", metavar="PROGRAM", help="the peer for HTTP")
+    options.add_argument("--redisearch", default="/usr/lib/redis/modules/redisearch.so", metavar="FILE", help="the peer for search")
     chosen = options.parse_args()
-    peers = recent_loads.BY_PEER if chosen.recent else {"Valkey": family_loads.FAMILIES}
-    rows = [row for peer, families in peers.items() for row in compare(peer, families, chosen)]
-    if not rows:
+    programs = {NODE: chosen.node, EARLIER: chosen.earlier, VALKEY: chosen.valkey, REDIS: chosen.redis}
+    programs = {name: shlex.split(command) for name, command in programs.items() if command}
+    if not shutil.which(programs[REDIS][0]):
+        print(f"{programs.pop(REDIS)[0]} is not installed, so Valkey is the only peer (see --redis).")
+    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+    if chosen.pin:
+        os.sched_setaffinity(0, map(int, chosen.pin.split("/")[1].split(",")))
+    results = [result for setup in SETUPS for result in run_setup(setup, programs, chosen)]
+    if not results:
         options.error("--only selects no case")
-    race.write(chosen, rows)
+    print(f"{race.machine()}; {chosen.rounds} rounds; CPU time per operation relative to the fastest peer: {race.SPREAD}")
+    report(results, programs)
+    race.write(chosen, list(map(dataclasses.asdict, results)))
+    sys.exit(any(error for result in results for side, error in result.errors.items() if side != EARLIER))
 
 
 if __name__ == "__main__":

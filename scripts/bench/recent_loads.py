@@ -104,6 +104,3 @@ VALKEY = {
     },
     "scripts": {"SCRIPT SHOW": f"SCRIPT SHOW {hashlib.sha1(SCRIPT.encode()).hexdigest()}"},
 }
-
-# The families to compare with each peer.
-BY_PEER = {"Redis": REDIS, "Valkey": VALKEY}

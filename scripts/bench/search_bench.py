@@ -5,6 +5,7 @@ Timed requests are encoded in advance and their replies are not parsed. docs/dev
 """
 
 import argparse
+import contextlib
 import bisect
 import dataclasses
 import functools
@@ -23,7 +24,7 @@ from typing import Any
 import race
 import search_corpus
 from compression_corpora import DIRECTORY
-from families_bench import LAST, FamilyRace
+from family_clients import Side, drive
 from harness.resp import encoded
 from harness.server import Server
 from harness.wait import wait_until
@@ -141,14 +142,20 @@ def timed(server: Server, work: Callable[[], object]) -> float:
     return server.processor_seconds() - before
 
 
-def measure(bench: FamilyRace, contender: Contender, queries: Any, shape: tuple[int, int]) -> Figures:
-    bench.connections, depth = shape
-    commands = contender.commands(queries)
-    pipelines = range(0, max(len(commands), bench.connections * depth), depth)
-    bench.prepared = [encoded(*(commands[(at + n) % len(commands)] for n in range(depth))) + LAST for at in pipelines]
-    used, began = time.process_time(), time.monotonic()
-    figures = bench.measure(contender.server, race.Load("", (), depth))
-    return {**figures, "client": (time.process_time() - used) / (time.monotonic() - began)}
+def measure(bench: race.Race, queries: Any, seconds: float, contender: Contender, shape: tuple[int, int]) -> Figures:
+    connections, depth = shape
+    commands, server = contender.commands(queries), contender.server
+    pipelines = range(0, max(len(commands), connections * depth), depth)
+    prepared = [encoded(*(commands[(at + n) % len(commands)] for n in range(depth))) for at in pipelines]
+    side = Side(server, [server])
+    with race.alone(server, bench.servers), side.without_errors(), contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(side.connect()).socket for _ in range(connections)]
+        requests = {socket: itertools.cycle(prepared[at::connections]) for at, socket in enumerate(sockets)}
+        drive(requests, seconds / 5)
+        before, used, began = server.processor_seconds(), time.process_time(), time.monotonic()
+        count, elapsed = depth * drive(requests, seconds), time.monotonic() - began
+        cost, client = 1e6 * (server.processor_seconds() - before) / count, (time.process_time() - used) / elapsed
+    return {"throughput": count / elapsed, "processor": cost, "client": client}
 
 
 def measure_faiss(index: Any, queries: Any, chosen: argparse.Namespace) -> Figures:
@@ -170,7 +177,7 @@ def cores(chosen: argparse.Namespace, side: int) -> set[int]:
     return set(map(int, chosen.pin.split("/")[side].split(","))) if chosen.pin else set()
 
 
-def alternate(bench: FamilyRace, load: race.Load, runs: dict[str, Callable[[], Figures]], rounds: int) -> None:
+def alternate(bench: race.Race, load: race.Load, runs: dict[str, Callable[[], Figures]], rounds: int) -> None:
     """Runs the contenders in turn, and prints a row for each."""
     for number in range(rounds):
         for name in race.in_turn(runs, number):
@@ -185,7 +192,7 @@ def alternate(bench: FamilyRace, load: race.Load, runs: dict[str, Callable[[], F
 
 
 def compare(
-    bench: FamilyRace, graphs: dict[str, Contender], truth: Truth, documents: Any, chosen: argparse.Namespace
+    bench: race.Race, graphs: dict[str, Contender], truth: Truth, documents: Any, chosen: argparse.Namespace
 ) -> Figures:
     """Prints the table of speeds. Returns the recall of the exact indexes."""
     import faiss
@@ -194,9 +201,10 @@ def compare(
         "\n| Index, connections | Pipeline depth | Server | Queries per second | CPU µs per query | Server CPU "
         f"| Client CPU | {NODE}'s throughput relative to it |\n{'| --- ' * 8}|"
     )
+    run = functools.partial(measure, bench, truth.queries, chosen.window)
     runs: dict[str, Callable[[], Figures]]
     for shape in SHAPES:
-        runs = {name: functools.partial(measure, bench, one, truth.queries, shape) for name, one in graphs.items()}
+        runs = {name: functools.partial(run, one, shape) for name, one in graphs.items()}
         alternate(bench, race.Load(f"HNSW, {shape[0]}", (), shape[1]), runs, chosen.rounds)
     flat = Contender(graphs[NODE].server, functools.partial(knn, "FLAT"))
     create_index(flat.server, "FLAT")
@@ -209,7 +217,7 @@ def compare(
         with race.alone(None, bench.servers):
             return measure_faiss(index, truth.queries, chosen)
 
-    runs = {NODE: functools.partial(measure, bench, flat, truth.queries, (1, 1)), "FAISS": run_faiss}
+    runs = {NODE: functools.partial(run, flat, (1, 1)), "FAISS": run_faiss}
     alternate(bench, race.Load("FLAT, 1", (), 1), runs, chosen.rounds)
     answers = {NODE: flat.nearest(truth.queries), "FAISS": index.search(truth.queries, K)[1]}
     ask(flat.server, [words("FT.DROPINDEX FLAT")])
@@ -287,7 +295,7 @@ def main() -> None:
                 REDIS_INLINE: Contender(redis, functools.partial(vsim, "NOTHREAD")),
             }
             print(f"{race.machine()}; {len(documents):,} keys; {chosen.rounds} rounds; ratios: {race.SPREAD}")
-            bench, truth = FamilyRace(servers, NODE, chosen.window), Truth(queries, documents)
+            bench, truth = race.Race(servers, NODE, 0), Truth(queries, documents)
             figures = build(graphs, truth, documents)
             figures |= compare(bench, graphs, truth, documents, chosen)
             figures |= replace(graphs[NODE], queries, replacements)
