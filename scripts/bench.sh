@@ -46,7 +46,6 @@ example) name programs to use instead.
                 bytes per key for everyday data and real applications, against Redis and Valkey.
                 Takes the names of shapes (default: all; see --list). 3 min and 5 GB of memory. The
                 applications are skipped until scripts/test.sh diagnosis-drill apps has run
-  loadgen       loadgen against redis-benchmark. 1 min
   telemetry     the overhead of spans, logs and sampling on SET and GET, relative to a node with
                 telemetry off. 10 min
   save-point    the CPU time and disk use of one save point with 300 MB of JSON values, relative to
@@ -85,7 +84,7 @@ tools=(python3 redis-benchmark)
 smoke=(--rounds 1 --requests 20000)
 case $what in
   headline) tools+=(valkey-server) ;;
-  loadgen | telemetry) ;;
+  telemetry) ;;
   everyday) smoke=(--rounds 1 --window 0.2 --keys 5000) ;;
   speed) smoke=(--rounds 1 --requests 20000 --keys 5000) ;;
   families) smoke=(--rounds 1 --window 0.02 --keys 2000 --only ^values/) ;;
@@ -146,7 +145,7 @@ done
 
 uses_loadgen=false
 case $what in
-  headline | everyday | speed | latency | bulk | slow | compression | loadgen | replicated) uses_loadgen=true ;;
+  headline | everyday | speed | latency | bulk | slow | compression | replicated) uses_loadgen=true ;;
   *) LOADGEN=unused ;;
 esac
 profile=${PROFILE:-release}
