@@ -279,8 +279,9 @@ impl<E: Executor> Routed<E> {
         }
         let (me, mut effects) = (router.view.me(), Effects::default());
         let mut execution_ns = 0;
-        // The forward handler can pass a long part, such as that of `KEYS`, to a worker.
-        let sent_on = matches!(join, Join::One | Join::Merge(Merge::Combined | Merge::Concat));
+        let would_overtake = matches!(call.command.spec.run, Run::Data(_))
+            && session.routing.outbox.get().is_some_and(Outbox::has_own);
+        let sent_on = would_overtake || matches!(join, Join::One | Join::Merge(Merge::Combined));
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
         for part in parts.iter_mut().filter(runs_here) {
             let is_as_planned = || leadership.is_none_or(|leadership| router.leads_as_planned(leadership));
@@ -326,7 +327,8 @@ impl<E: Executor> Routed<E> {
         }
     }
 
-    /// Runs this node's part of a command. The part stays unanswered if its partition is changing its leader.
+    /// Runs this node's part of a command. The part stays unanswered if its partition is changing its leader, or if it
+    /// would hold up this thread. It is then forwarded like the others, perhaps to this node.
     fn run_part(
         &self,
         call: &Call<'_>,
@@ -337,7 +339,10 @@ impl<E: Executor> Routed<E> {
         let args = part.requests.first().map_or(call.args, OwnedArgs::view);
         let mut own = ReplyWriter::new(reply.protocol());
         own.expect_copies(memory::COPIES);
-        match session.alone(|session| self.inner.execute(&Call { args, ..*call }, session, &mut own)) {
+        session.routing.runs_part = true;
+        let outcome = self.inner.execute(&Call { args, ..*call }, session, &mut own);
+        session.routing.runs_part = false;
+        match outcome {
             Ok(execution) => {
                 if execution.flow == Flow::Close {
                     // A `CLIENT KILL` has matched its caller, which still gets the merged reply.
@@ -346,7 +351,7 @@ impl<E: Executor> Routed<E> {
                 part.reply = Some(own.take().into());
                 return execution.effects;
             }
-            Err(error) if is_leader_changing(&error) => {}
+            Err(error) if is_leader_changing(&error) || error.postponed().is_some() => {}
             Err(error) => part.fail(error),
         }
         Effects::default()

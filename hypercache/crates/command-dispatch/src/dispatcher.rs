@@ -101,6 +101,9 @@ impl Executor for Dispatch {
         }
         if let Some(why) = outcome.as_ref().err().and_then(ReplyError::postponed) {
             cold_path();
+            if session.routing.runs_part {
+                return outcome;
+            }
             return self.postpone(why, call, session, reply);
         } else if outcome.as_ref().is_err_and(|error| error.is(Cause::StoreFull)) {
             cold_path();

@@ -192,14 +192,6 @@ impl Session {
         session
     }
 
-    /// Runs commands that can be neither held nor parked for the sake of other clients.
-    pub fn alone<R>(&mut self, run: impl FnOnce(&mut Self) -> R) -> R {
-        let thread = std::mem::replace(&mut self.thread, Thread::Own);
-        let result = run(self);
-        self.thread = thread;
-        result
-    }
-
     fn at(
         (timer, now): (BatchTimer, UnixMillis),
         client: Arc<Client>,

@@ -117,6 +117,11 @@ impl Outbox {
         self.has_own |= is_own;
     }
 
+    /// Whether a queued command has yet to run on this node.
+    pub fn has_own(&self) -> bool {
+        self.has_own
+    }
+
     /// Whether a local command may run before the queued commands have their replies. It must never overtake a queued
     /// command on the same key.
     pub fn may_overtake(&self, call: &Call<'_>) -> bool {

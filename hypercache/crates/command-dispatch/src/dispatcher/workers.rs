@@ -101,7 +101,10 @@ impl Dispatch {
         if can_move && self.engine.admit_script_arguments(call.args).is_ok() {
             return self.hand_over(call, session, reply);
         }
-        session.alone(|session| self.execute_here(call, session, reply))
+        let thread = std::mem::replace(&mut session.thread, Thread::Own);
+        let outcome = self.execute_here(call, session, reply);
+        session.thread = thread;
+        outcome
     }
 
     /// The only further copy of `execute`, which is inlined.

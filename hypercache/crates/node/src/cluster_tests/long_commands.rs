@@ -18,7 +18,7 @@ async fn use_other_keys(group: &Group) {
     for node in [0, 1] {
         let mut client = group.connect(node).await;
         for key in 0..64 {
-            let lines = format!("SET k{key} 1; MGET k{key} none; MULTI; INCR k{key}; EXEC");
+            let lines = format!("SET k{key} 1; MGET k{key} missing; MULTI; INCR k{key}; EXEC");
             assert_eq!(client.pipeline(lines).await, ["+OK", "*2 $1 1 $-1", "+OK", "+QUEUED", "*1 :2"]);
         }
     }
@@ -82,4 +82,22 @@ async fn every_kind_of_request_waits_for_a_lock_without_its_thread() {
         let reply = client.read_many(count).await.pop().unwrap();
         assert!(reply.starts_with(begins), "{line}: {reply}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_split_command_that_waits_for_a_lock_keeps_its_place_in_the_pipeline() {
+    let group = Group::sharded(1, |_| {}).await;
+    let (local, other, remote) = (key_of(0, "a", 0), key_of(0, "b", 0), key_of(1, "c", 0));
+    let (mut slow, mut client) = (group.connect(0).await, group.connect(0).await);
+    assert_eq!(slow.call(format!("SET {local} {}", "x".repeat(2000))).await, "+OK");
+    let running = group.pause(0, Point::Locked);
+    slow.write(format!("LCS {local} {local} LEN")).await;
+    running.reached().await;
+    client
+        .write(format!("MSET {local} 1 {other} 1 {remote} 1; MSET {other} 2 {remote} 2; GET {other}"))
+        .await;
+    group.connect(0).await.until_reply_has(&format!("GET {remote}"), "2").await;
+    drop(running);
+    assert_eq!(slow.read().await, ":2000");
+    assert_eq!(client.read_many(3).await, ["+OK", "+OK", "$1 2"]);
 }

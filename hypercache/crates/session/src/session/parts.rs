@@ -25,6 +25,8 @@ pub struct Pushes {
 /// The state that `cluster-routing` owns.
 #[derive(Default)]
 pub struct Routing {
+    /// The running request is this node's part of a split command, which can be neither held nor parked.
+    pub runs_part: bool,
     /// The client has sent `READONLY`, so this node may serve its reads from a replica.
     pub reads_replicas: bool,
     /// The client has read from a replica, and the leader may not have counted that access yet.

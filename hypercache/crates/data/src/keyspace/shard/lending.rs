@@ -88,9 +88,7 @@ impl Shard {
                     self.remove(key, private.departure(hash).unwrap_or(Departure::Deleted));
                 }
             }
-            if private.watches.changes(hash) > 0 {
-                self.watches.note(hash);
-            }
+            (0..private.watches.changes(hash)).for_each(|_| self.watches.note(hash));
         }
         self.journal.append(&private.journal);
         debug_assert!(private.is_empty(), "a command writes only the keys that it names");
