@@ -202,9 +202,10 @@ pub struct Details {
 impl Count {
     /// Reads the published counts of these shards, without locking them.
     pub fn of(keyspace: &Keyspace, shards: Range<usize>, now: UnixMillis) -> Self {
+        let shards = shards.filter(|shard| keyspace.census_of(*shard).keys > 0);
         let (mut keys, mut expiring, mut sessions) = (0, 0, 0);
         let mut details = Details { sizes: keyspace.key_sizes(shards.clone()), ..Details::default() };
-        for shard in shards.filter(|shard| keyspace.census_of(*shard).keys > 0) {
+        for shard in shards {
             let (census, ttl) =
                 (keyspace.census_of(shard), keyspace.mean_deadline(shard).saturating_sub(now));
             keys += census.keys;
