@@ -74,12 +74,15 @@ impl<E: Executor> Executor for Routed<E> {
             return self.route_with_advice(router, call, session, reply);
         }
         let mut outcome = self.inner.execute(call, session, reply);
-        if let Err(error) = &outcome
-            && let Some(router) = &self.router
-            && is_leader_changing(error)
-        {
+        if let Some(router) = &self.router {
             cold_path();
-            outcome = self.route_with_advice(router, call, session, reply);
+            match &outcome {
+                Err(error) if is_leader_changing(error) => {
+                    outcome = self.route_with_advice(router, call, session, reply)
+                }
+                Ok(done) if done.flow == Flow::Wait => allow_resend(router, call, session),
+                _ => {}
+            }
         }
         outcome
     }
@@ -93,7 +96,6 @@ fn is_led_in_batch(call: &Call<'_>, session: &Session) -> bool {
         && session.routing.outbox.is_none()
         && session.transaction.is_none()
         && is_plain(call.command)
-        && !call.command.may_be_long(call.args)
 }
 
 impl<E: Executor> Routed<E> {

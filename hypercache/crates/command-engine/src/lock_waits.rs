@@ -1,11 +1,13 @@
 //! Lets a connection wait for a shard without holding up the other connections of its thread.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use hashbrown::HashMap;
-use hypercache_command::ReplyError;
-use hypercache_command::context::{Locks, Places};
+use hypercache_command::context::{Effects, Locks, Places};
 use hypercache_command::error::Postponed;
+use hypercache_command::{Command, ReplyError};
+use hypercache_diagnosis_workload::activity::{Event, Measure};
 use hypercache_session::Session;
 use hypercache_session::hold::Hold;
 use hypercache_session::session::Thread;
@@ -44,18 +46,31 @@ impl Engine {
         })
     }
 
-    /// A hold that ends when the shard that has just caused `error::LOCKED` on this thread is released, or when a script
-    /// becomes overdue. One thread per shard queues for the lock on behalf of all waiters.
+    /// A hold for a command that has just failed with `error::LOCKED` on this thread. It ends when the shard is released, or
+    /// when a script becomes overdue. The next attempt knows nothing of the wait, so the hold reports it.
     #[cold]
-    pub fn hold_for_lock(&self) -> Hold {
-        let place @ (store, shard) = Impatience::refused(&self.registry);
+    pub fn hold_for_lock(&self, command: &'static Command, session: &Session) -> Hold {
+        let (mut shared, began) = (self.watch_shard(Impatience::refused(&self.registry)), Instant::now());
+        let (telemetry, profiler) = (self.telemetry.clone(), Arc::clone(&self.profiler));
+        let (source, store) = (session.client.source(Some(command)), session.store);
+        let wait = async move {
+            shared.released().await;
+            let lock_wait_ns = nanoseconds(began.elapsed());
+            telemetry.meters().lock_waited(lock_wait_ns);
+            profiler.stalls.judge(command, &Effects { lock_wait_ns, ..Effects::default() }, lock_wait_ns, 0);
+            let amounts = &[(Measure::Waited, lock_wait_ns as f64 / 1e9)];
+            profiler.costs.add_event(source, (store, None), Event { amounts, weight: 1.0 });
+        };
+        Hold { database: Hold::LOCK, ..Hold::until(wait) }
+    }
+
+    /// One thread per shard queues for the lock on behalf of all held commands.
+    fn watch_shard(&self, place @ (store, shard): (usize, usize)) -> Hold {
         let mut waits = self.lock_waits.lock();
         let hold = waits.entry(place).or_insert_with(|| {
             let (released, progress) = watch::channel(None);
             let (registry, waits) = (Arc::clone(&self.registry), Arc::clone(&self.lock_waits));
-            let telemetry = self.telemetry.clone();
-            let began = std::time::Instant::now();
-            let watch = move || {
+            tokio::task::spawn_blocking(move || {
                 if let Some(keyspace) = registry.slot(store).map(|store| store.keyspace()) {
                     keyspace.set_stuck(shard, true);
                     drop(registry.script_gate.lock(keyspace, shard, false));
@@ -63,13 +78,6 @@ impl Engine {
                 }
                 waits.lock().remove(&place);
                 released.send_replace(Some(Ok(())));
-            };
-            let watched = tokio::task::spawn_blocking(watch);
-            // Each thread has meters of its own, so the temporary thread records nothing.
-            tokio::spawn(async move {
-                if watched.await.is_ok() {
-                    telemetry.meters().lock_waited(nanoseconds(began.elapsed()));
-                }
             });
             Hold { database: Hold::LOCK, progress }
         });

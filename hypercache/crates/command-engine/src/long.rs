@@ -15,6 +15,7 @@ use hypercache_data::value::split_mix;
 use hypercache_session::Session;
 use hypercache_session::session::Thread;
 use hypercache_session::transaction::{Queued, Transaction};
+use hypercache_session::watch::WatchList;
 use hypercache_store::Store;
 use hypercache_telemetry::nanoseconds;
 
@@ -177,11 +178,11 @@ impl Engine {
         signature.filter(|_| transaction.has_only_data()).map(|it| self.begin_trial(it, session)).transpose()
     }
 
-    /// On a worker, trades a transaction's locks for a loan of its keys.
+    /// On a worker, trades a transaction's locks for a loan of its keys, and of those that must not change before it commits.
     pub fn lend_to_transaction(
         &self,
         exec: &Call<'_>,
-        transaction: &Transaction,
+        (transaction, watched): (&Transaction, Option<&WatchList>),
         session: &Session,
         locks: &mut Locks<'_>,
     ) {
@@ -195,12 +196,9 @@ impl Engine {
                 ..*exec
             });
             let writes = calls.clone().any(|call| call.command.spec.flags.has(Flags::WRITE));
-            locks.lend(
-                (&self.registry, store),
-                calls.flat_map(|call| call.keys()),
-                (writes, session.now()),
-                annex,
-            );
+            let watched = watched.into_iter().flat_map(WatchList::keys).map(|(_, key)| key);
+            let keys = calls.flat_map(|call| call.keys()).chain(watched);
+            locks.lend((&self.registry, store), keys, (writes, session.now()), annex);
         }
     }
 

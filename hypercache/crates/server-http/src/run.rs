@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::http::StatusCode;
-use hypercache_cluster_routing::Outbox;
+use hypercache_cluster_routing::{Outbox, routed};
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Flow, error};
@@ -227,8 +227,11 @@ impl<'a> Runner<'a> {
             }
             self.wait_for_release().await;
         }
-        if let Some(waiting) = self.session.unpark() {
-            self.receive(&waiting, &mut reply).await?;
+        while let Some(waiting) = self.session.unpark() {
+            waiting.over().await;
+            if !routed::resend(&waiting, &mut self.session) {
+                self.receive(&waiting, &mut reply)?;
+            }
         }
         if !writes {
             reply.release();
@@ -282,9 +285,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits for the reply to a parked command: a forwarded `WATCH` or `EXEC`, or an admin command.
-    async fn receive(&mut self, waiting: &Waiting, reply: &mut ReplyWriter) -> Result<(), Problem> {
-        waiting.over().await;
+    /// Takes the reply to a parked command: a long one, a forwarded `WATCH` or `EXEC`, or an admin command.
+    fn receive(&mut self, waiting: &Waiting, reply: &mut ReplyWriter) -> Result<(), Problem> {
         let parked = &waiting.parked;
         let Some(Answer::Ran { reply: written, result, due, took }) = parked.take() else {
             return Err(Problem::internal("a forwarded command returned no reply"));
@@ -294,7 +296,7 @@ impl<'a> Runner<'a> {
             Completion { result: &result, took, remote: parked.remote.get(), reply_bytes: written.len() };
         self.state.executor.completed(&parked.call(), &mut self.session, completion);
         result?;
-        reply.raw(&written);
+        reply.adopt(written);
         Ok(())
     }
 

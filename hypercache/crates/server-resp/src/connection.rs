@@ -173,7 +173,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             // While the client's script runs on another thread, push messages wait until after the script's reply.
             let reads = matches!(progress, Progress::Read | Progress::Waiting);
             let listens = reads && self.session.can_receive_pushes() && self.session.receives();
-            let ends = stopping.get() && progress != Progress::Gathering && !self.awaits_script();
+            let ends = stopping.get() && !self.is_under_way(progress);
             let mut step = tokio::select! {
                 biased;
                 step = self.step(progress) => step,

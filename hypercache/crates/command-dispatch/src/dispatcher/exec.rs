@@ -46,22 +46,24 @@ impl Dispatch {
         let lock = || self.lock_queued(session.store, &transaction, watched.as_ref());
         let places =
             || Some(transaction::places(registry, session.store, &transaction.queued, watched.as_ref())?.0);
-        let begun = self.engine.lock_or_yield(session, lock, places).and_then(|mut locks| {
-            Ok((self.engine.begin_transaction_trial(call, &transaction, session, &mut locks)?, locks))
-        });
-        let (trial, mut locks) = match begun {
-            Err(error) if error.postponed().is_some() => {
-                (session.transaction, session.watched) = (Some(transaction), watched);
-                return Err(error);
+        let mut locks = match self.engine.lock_or_yield(session, lock, places) {
+            Err(refusal) if refusal.postponed().is_some() => {
+                return not_run(refusal, session, transaction, watched, reply);
             }
-            begun => begun?,
+            locks => locks?,
         };
         let lock_wait_ns = self.engine.note_lock_wait(&locks);
         let named = (&transaction.queued[..], watched.as_ref());
-        if let Err(refusal) = self.engine.pin_transaction(session.store, named, &mut locks) {
-            drop(locks);
-            return not_run(refusal, session, transaction, watched, reply);
-        }
+        let pinned = self.engine.pin_transaction(session.store, named, &mut locks);
+        let trial = match pinned
+            .and_then(|()| self.engine.begin_transaction_trial(call, &transaction, session, &mut locks))
+        {
+            Ok(trial) => trial,
+            Err(refusal) => {
+                drop(locks);
+                return not_run(refusal, session, transaction, watched, reply);
+            }
+        };
         registry.pause_at(Point::Locked);
         if let Some(changed) = watched.as_ref().and_then(|it| it.changed(&mut locks, session.now())) {
             reply.null_array();
@@ -73,7 +75,7 @@ impl Dispatch {
         let scripts = interpreters.as_deref_mut().map(|interpreters| (interpreters, used()));
         let mut done =
             Execution { effects: Effects { lock_wait_ns, ..eviction_effects }, ..Execution::default() };
-        self.engine.lend_to_transaction(call, &transaction, session, &mut locks);
+        self.engine.lend_to_transaction(call, (&transaction, watched.as_ref()), session, &mut locks);
         session.in_transaction = true;
         let outcome =
             self.run_queued((call, &transaction.queued), session, (&mut locks, scripts), &mut done, reply);
@@ -275,7 +277,8 @@ const EXEC_ABORTED: ReplyError =
     ReplyError::new("EXECABORT", "Transaction discarded because of previous errors.");
 
 /// Handles an `EXEC` that the engine has refused. If its keys are changing leader, another node can run the transaction
-/// unchanged, unless the client watches keys here. Any other refusal discards the transaction.
+/// unchanged, unless the client watches keys here. Any other refusal discards the transaction, unless it only
+/// postpones it.
 fn not_run(
     refusal: ReplyError,
     session: &mut Session,
@@ -283,6 +286,10 @@ fn not_run(
     watched: Option<WatchList>,
     reply: &mut ReplyWriter,
 ) -> Result<Execution, ReplyError> {
+    if refusal.postponed().is_some() {
+        (session.transaction, session.watched) = (Some(transaction), watched);
+        return Err(refusal);
+    }
     if refusal.not_run().is_none() {
         return Err(refusal.aborting_transaction());
     }

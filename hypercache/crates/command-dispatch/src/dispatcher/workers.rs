@@ -4,7 +4,7 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, mpsc};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use hypercache_command::error::{Cause, Postponed};
 use hypercache_command::spec::{Run, SessionCommand};
@@ -15,9 +15,9 @@ use hypercache_command_script::STACK_BYTES;
 use hypercache_resp::{OwnedArgs, ReplyWriter};
 use hypercache_session::deferred::Remote;
 use hypercache_session::hold::Hold;
-use hypercache_session::parked::{Answer, Parked, Waiting};
+use hypercache_session::parked::{Answer, Parked, WITHDRAWN, Waiting};
 use hypercache_session::session::Thread;
-use hypercache_session::{Session, Slot};
+use hypercache_session::{Session, Slot, pause};
 use hypercache_telemetry::{Sent, nanoseconds};
 use parking_lot::Mutex;
 
@@ -25,6 +25,7 @@ use crate::Dispatch;
 
 /// There is one worker per CPU, within these bounds. A worker may be waiting for a lock, so two are too few.
 const WORKERS: (usize, usize) = (4, 16);
+const PAUSE_POLL: Duration = Duration::from_millis(10);
 
 const PANICKED: ReplyError =
     ReplyError::err("the command was aborted by an internal error; see the server log")
@@ -94,7 +95,7 @@ impl Dispatch {
         // Several shards might never be free at the same time, so the second attempt queues for them on a worker.
         let has_waited = session.hold.take_if(|hold| hold.database == Hold::LOCK).is_some();
         if why == Postponed::Locked && !(can_move && has_waited && call.keys().take(2).count() != 1) {
-            session.hold = Some(Box::new(self.engine.hold_for_lock()));
+            session.hold = Some(Box::new(self.engine.hold_for_lock(call.command, session)));
             return held;
         }
         // Another thread needs a copy of the arguments.
@@ -159,6 +160,16 @@ impl Dispatch {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
+        // The job may have waited in the queue since before a `CLIENT PAUSE` or a `CLIENT KILL`.
+        let writes = pause::concerns(parked.command.spec);
+        while writes.is_some_and(|writes| self.node.pause.holds(writes))
+            && session.client.close_reason().is_none()
+        {
+            std::thread::sleep(PAUSE_POLL);
+        }
+        if session.client.close_reason().is_some() {
+            return Err(WITHDRAWN);
+        }
         session.begin_batch(Instant::now());
         let (call, trace) = (parked.call(), session.trace().filter(|trace| trace.sampled).cloned());
         let result = match trace {

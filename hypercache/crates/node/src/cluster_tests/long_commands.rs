@@ -36,11 +36,12 @@ async fn other_keys_are_served_during_a_long_command_and_its_own_keys_wait() {
         ("ZREMRANGEBYRANK union 0 -1", ":5000", "EXISTS union", ":0"),
         ("LREM list 0 member:7", ":1", "LLEN list", ":4999"),
         ("MULTI; SDIFFSTORE rest set none; SCARD rest; EXEC", "*2 :5000 :5000", "SPOP rest 0", "*0"),
+        ("WATCH owner; MULTI; SINTERSTORE rest set set; EXEC", "*1 :5000", "SET owner 1", "+OK"),
     ];
     for (node, (line, begins, later, later_reply)) in [0, 1].into_iter().cycle().zip(cases) {
         let (mut slow, mut waiting) = (group.connect(node).await, group.connect(0).await);
         let running =
-            group.pause(0, if line.starts_with("MULTI") { Point::InnerCommand } else { Point::Locked });
+            group.pause(0, if line.contains("MULTI") { Point::InnerCommand } else { Point::Locked });
         let count = slow.write(line).await;
         running.reached().await;
         waiting.write(later).await;

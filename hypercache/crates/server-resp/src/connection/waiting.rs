@@ -15,6 +15,7 @@ use hypercache_command::spec::Run;
 use hypercache_command_engine::observed::blocks_on_request;
 use hypercache_resp::ReplyWriter;
 use hypercache_session::CloseReason;
+use hypercache_session::hold::Hold;
 use hypercache_session::parked::Parked;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
@@ -30,8 +31,17 @@ const POSTPONED_BYTES_MAX: usize = 64 << 10;
 const DELAYED_BYTES_MAX: usize = 16 << 10;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Whether a request has arrived that a shutdown must let finish.
+    pub(super) fn is_under_way(&self, progress: Progress) -> bool {
+        match progress {
+            Progress::Gathering => true,
+            Progress::Held => self.session.hold.as_ref().is_some_and(|hold| hold.database == Hold::LOCK),
+            _ => self.awaits_script(),
+        }
+    }
+
     /// Whether the parked command is a script call, or runs on a worker, and has not failed.
-    pub(super) fn awaits_script(&self) -> bool {
+    fn awaits_script(&self) -> bool {
         let runs_script = |parked: &Parked| {
             (parked.is_running
                 || matches!(parked.command.spec.run, Run::Script(command) if command.is_call()))

@@ -244,6 +244,32 @@ impl ForwardHandler {
     /// Runs a command, waiting if it blocks, and writes its reply. Returns the reason if it has not run.
     async fn execute(
         &self,
+        request: (&'static Command, Args<'_>),
+        position: u32,
+        session: &mut Session,
+        withdrawn: &CancellationToken,
+        (reply, answer): (&mut ReplyWriter, &mut BatchAnswer),
+    ) -> Option<NotRun> {
+        loop {
+            let not_run = self.attempt(request, position, session, withdrawn, (reply, answer)).await;
+            // Waiting here for a lock is quicker than returning the command to its sender.
+            let Some(hold) = session
+                .hold
+                .as_mut()
+                .filter(|hold| hold.database == Hold::LOCK && not_run == Some(NotRun::Delayed))
+            else {
+                session.hold = None;
+                return not_run;
+            };
+            tokio::select! {
+                () = Box::pin(hold.released()) => session.begin_batch(Instant::now()),
+                reason = Box::pin(self.wait_is_over(&session.client, withdrawn)) => return Some(reason),
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
         (command, args): (&'static Command, Args<'_>),
         position: u32,
         session: &mut Session,
@@ -290,9 +316,6 @@ impl ForwardHandler {
         reply.set_protocol(session.protocol());
         let executor = &self.dependencies.executor;
         let mut result = gate::shape(command, args).and_then(|()| executor.execute(&call, session, reply));
-        if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
-            result = Box::pin(self.await_locks(&call, session, reply)).await;
-        }
         answer.command.execution_ns = session.timer.total_ns();
         let not_run = match &result {
             Ok(Execution { flow: Flow::Wait, .. }) => {
@@ -317,25 +340,6 @@ impl ForwardHandler {
             answer.command.cause = error.declared_cause();
         }
         None
-    }
-
-    /// Repeats a held command for as long as it waits for a lock. That is quicker than returning it to its sender.
-    async fn await_locks(
-        &self,
-        call: &Call<'_>,
-        session: &mut Session,
-        reply: &mut ReplyWriter,
-    ) -> Result<Execution, ReplyError> {
-        let mut result = Ok(Execution { flow: Flow::Hold, ..Execution::default() });
-        while let Ok(Execution { flow: Flow::Hold, .. }) = result
-            && let Some(hold) = session.hold.as_mut().filter(|hold| hold.database == Hold::LOCK)
-        {
-            hold.released().await;
-            session.timer.resume();
-            result = self.dependencies.executor.execute(call, session, reply);
-        }
-        session.hold = None;
-        result
     }
 
     /// Completes when a request must stop waiting: its sender has recalled it or gone, or this node stops.

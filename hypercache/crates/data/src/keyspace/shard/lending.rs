@@ -44,6 +44,7 @@ impl Shard {
         private: &mut Self,
     ) -> Vec<LentKey> {
         private.clock = self.clock;
+        private.count_usage(self.usage.is_some());
         private.track_changes(TrackerId::LOAN);
         self.lent = keys.iter().map(|key| key.hash).collect();
         self.lent.sort_unstable();
@@ -88,6 +89,8 @@ impl Shard {
                     self.remove(key, private.departure(hash).unwrap_or(Departure::Deleted));
                 }
             }
+            // `RESTORE` can set the frequency.
+            self.raise_frequency(hash, private.frequency(hash).unwrap_or(0));
             (0..private.watches.changes(hash)).for_each(|_| self.watches.note(hash));
         }
         self.journal.append(&private.journal);
