@@ -122,6 +122,22 @@ fn queued_transactions_are_limited_in_size() {
 }
 
 #[test]
+fn a_client_may_write_a_large_pipeline_before_it_reads() {
+    let node = TestNode::start();
+    let (mut client, mut admin, value) = (node.client(), node.client(), "v".repeat(1 << 20));
+    assert_eq!(client.text(&format!("SET a {value}")), "OK");
+    let pipeline = [wire(&["GET", "a"]).repeat(30), wire(&["APPEND", "b", &value]).repeat(30)].concat();
+    client.send(&pipeline);
+    assert!((0..30).all(|_| text(&client.reply()) == value));
+    assert!((1..=30).all(|count| text(&client.reply()) == (count << 20).to_string()));
+
+    assert_eq!(admin.text("CONFIG SET proto-max-bulk-len 2mb client-query-buffer-limit 2mb"), "OK");
+    // The sockets of `client` have grown their buffers.
+    assert!(!node.client().try_send(&pipeline));
+    assert!(admin.text("INFO stats").contains("client_query_buffer_limit_disconnections:1"));
+}
+
+#[test]
 fn a_client_that_does_not_read_can_be_killed() {
     let node = TestNode::start();
     let (mut admin, mut victim) = (node.client(), node.client());

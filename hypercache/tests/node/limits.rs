@@ -164,24 +164,6 @@ fn a_client_can_be_killed() {
 }
 
 #[test]
-fn a_client_that_does_not_read_can_be_killed() {
-    let node = TestNode::start();
-    let (mut admin, mut victim) = (node.client(), node.client());
-    let id = victim.text("CLIENT ID");
-    victim.command(&["SET", "big", &"x".repeat(8 << 20)]);
-    victim.send((0..20).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
-    wait_until("the replies are on their way", || {
-        admin.text(&format!("CLIENT LIST ID {id}")).contains("cmd=get")
-    });
-    assert_eq!(admin.text(&format!("CLIENT KILL ID {id}")), "1");
-    // `CLIENT LIST` omits a closing client, so wait for the metric, which changes only once it has closed.
-    wait_until("its connection has ended", || {
-        let ended = "hypercache_connections_closed_total{proto=\"resp\",reason=\"killed\"} 1";
-        node.metrics().contains(ended)
-    });
-}
-
-#[test]
 #[cfg(target_os = "linux")]
 fn maxclients_is_capped_by_the_open_file_limit() {
     let node = TestNode::start_with(|command| {

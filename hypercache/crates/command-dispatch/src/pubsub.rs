@@ -194,7 +194,7 @@ fn unsubscribe(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
     for name in named {
         subscriptions.remove(topic, &name);
         // Messages cannot appear inside the reply to `EXEC`, so in a transaction they follow that reply.
-        if alone {
+        if alone && client.mailbox.waiting_bytes() > 0 {
             reply.messages(&client.mailbox.take());
         }
         confirm(words(topic).1, Some(&name), subscriptions.count(topic), reply);

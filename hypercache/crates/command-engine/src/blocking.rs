@@ -294,10 +294,7 @@ impl Engine {
     }
 
     fn serve_stamped<'a>(&'a self, locks: &mut Locks<'a>, stamp: Stamp) {
-        if !self.waiters.is_empty() {
-            cold_path();
-            self.serve_queues(locks, stamp);
-        }
+        self.serve_queues(locks, stamp);
         self.broadcast(locks);
     }
 

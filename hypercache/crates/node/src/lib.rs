@@ -242,12 +242,11 @@ impl Opened {
         memory_budget::limit(parts.state.registry.pressure.limit().bytes, Arc::downgrade(&parts.state));
         memory_watch::log_limit(&parts.state);
         let network = &parts.state.config.network;
-        let listener = Listener::new(network, Arc::clone(&parts.shared))
-            .map_err(NodeError::Thread)?
-            .with_sockets(Port::Ordinary, resp)
-            .with_sockets(Port::Sentinel, sentinel)
-            .with_sockets(Port::Cluster, listeners::cluster_port(cluster_port, network))
-            .with_unix_socket(unix);
+        let cluster = listeners::cluster_port(cluster_port, network);
+        let tcp = [(resp, Port::Ordinary), (sentinel, Port::Sentinel), (cluster, Port::Cluster)];
+        let tcp = tcp.into_iter().flat_map(|(all, port)| all.into_iter().map(move |socket| (socket, port)));
+        let listener =
+            Listener::new(network, Arc::clone(&parts.shared), tcp, unix).map_err(NodeError::Thread)?;
         let mut http = http.into_iter();
         let http_server = http.next().map(|first| {
             let router = routes::router(Arc::clone(&parts.http));

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use hypercache_config::{Addresses, Listen, Network};
 use hypercache_server_resp::listener;
-use hypercache_server_resp::unix_socket::UnixSocket;
+use hypercache_server_resp::unix_socket::{self, UnixSocket};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::lifecycle::ListenerBound;
@@ -47,7 +47,7 @@ pub fn bind(network: &mut Network) -> Result<Sockets, NodeError> {
         sockets.extend(bound.iter().flat_map(|bound| ipv6_loopback(bound, network)));
     }
     let unix = network.unix_socket.as_ref().map(|path| {
-        UnixSocket::bind(path, network.unix_socket_permissions, network.tcp_backlog)
+        unix_socket::bind(path, network.unix_socket_permissions, network.tcp_backlog)
             .map_err(|error| NodeError::UnixSocket { path: path.clone(), error })
     });
     let unix = unix.transpose()?;

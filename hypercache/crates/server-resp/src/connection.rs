@@ -1,6 +1,7 @@
 //! The loop of one RESP connection: it reads requests, runs the batch in place and writes the replies.
 
 mod batch;
+mod duplex;
 mod end_reason;
 mod gathering;
 mod invalidations;
@@ -31,6 +32,7 @@ pub(super) use state::{Admission, ConnectionState};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::assignments::Assignment;
+use crate::connection::duplex::Duplex;
 use crate::connection::end_reason::EndReason;
 use crate::connection::gathering::Gathering;
 use crate::connection::invalidations::CachingBatch;
@@ -90,7 +92,7 @@ where
         if session.on_sentinel_port() { &shared.node.sentinel_port.names } else { &shared.node.names };
     let recent = Recent::of(names.clone());
     let mut connection = Connection {
-        stream,
+        stream: Duplex::new(stream, Arc::clone(&session.client), Arc::clone(&shared.node.settings)),
         session,
         shared,
         buffers,
@@ -121,7 +123,7 @@ where
 }
 
 struct Connection<S> {
-    stream: S,
+    stream: Duplex<S>,
     session: Session,
     shared: Arc<Shared>,
     buffers: Rc<Buffers>,
@@ -230,7 +232,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 tokio::task::yield_now().await;
             }
             let is_reassigned = shared.assignments.is_revised(&self.assignment);
-            if is_reassigned && progress == Progress::Read && !stopping.get() {
+            if is_reassigned && progress == Progress::Read && !stopping.get() && self.stream.early.is_empty()
+            {
                 return None;
             }
         }
@@ -262,7 +265,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             reason = wait_while_blocked(shared, client, unsent) => return Err(EndReason::Disconnected(reason)),
         };
         self.report_sent();
-        flushed.map_err(|_| EndReason::Error)
+        flushed.map_err(|error| match error.kind() {
+            io::ErrorKind::QuotaExceeded => EndReason::QueryBuffer,
+            _ => EndReason::Error,
+        })
     }
 
     /// Releases the thread's resources. Returns the connection's state, unless it has ended.

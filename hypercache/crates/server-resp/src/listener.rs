@@ -5,7 +5,7 @@ use std::io;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use hypercache_config as config;
@@ -13,11 +13,12 @@ use hypercache_session::session::Port;
 use hypercache_telemetry::events::connection::{ConnectionAcceptFailed, ConnectionRefused};
 use hypercache_telemetry::{Event, Peer};
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
+use tokio::io::Interest;
 use tokio::net::TcpListener;
 
 use crate::assignments::Assignment;
 use crate::connection::Admission;
-use crate::unix_socket::UnixSocket;
+use crate::unix_socket::{SocketFile, UnixSocket};
 use crate::worker::{Arrival, Worker};
 use crate::{Shared, adaptation};
 
@@ -34,33 +35,30 @@ configuration, HYPERCACHE_REQUIREPASS_FILE or --requirepass-file, or with 'CONFI
 next start, however MAKE SURE the node is not publicly accessible from internet if you do so.\r\n";
 
 /// A listening socket.
-enum Source {
-    Tcp(TcpListener, Port),
-    Unix(UnixSocket),
-}
-
-/// A new connection.
-struct Accepted {
-    stream: TcpStream,
-    /// The peer. A client of the Unix socket is local, and has the address 127.0.0.1:0.
-    address: SocketAddr,
+struct Source {
+    /// It only reports readiness. Tokio's listeners would register each connection with the accepting thread.
+    socket: tokio::net::TcpStream,
     port: Port,
-    is_unix: bool,
+    unix: Option<SocketFile>,
 }
 
 impl Source {
-    fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<Accepted>> {
-        match self {
-            Self::Tcp(socket, port) => socket.poll_accept(cx).map(|accepted| {
-                let (stream, address) = accepted?;
-                Ok(Accepted { stream: stream.into_std()?, address, port: *port, is_unix: false })
-            }),
-            Self::Unix(socket) => socket.poll_accept(cx).map_ok(|stream| Accepted {
-                stream,
-                address: Peer::UNIX_SOCKET_ADDRESS,
-                port: Port::Ordinary,
-                is_unix: true,
-            }),
+    /// The next connection and its peer. A client of the Unix socket is local, and has the address 127.0.0.1:0.
+    ///
+    /// That client also gets a `TcpStream`. A connection is only read, written and shut down, which are the same system
+    /// calls for both families. Sharing the type avoids another instantiation of the connection loop.
+    fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+        loop {
+            ready!(self.socket.poll_read_ready(cx))?;
+            match self.socket.try_io(Interest::READABLE, || SockRef::from(&self.socket).accept()) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                accepted => {
+                    let (socket, peer) = accepted?;
+                    let (stream, peer) =
+                        (TcpStream::from(socket), peer.as_socket().unwrap_or(Peer::UNIX_SOCKET_ADDRESS));
+                    return Poll::Ready(stream.set_nonblocking(true).map(|()| (stream, peer)));
+                }
+            }
         }
     }
 }
@@ -79,31 +77,29 @@ pub struct Listener {
 
 impl Listener {
     /// Starts the I/O threads. Connections are accepted only by `serve`.
-    pub fn new(network: &config::Network, shared: Arc<Shared>) -> io::Result<Self> {
+    pub fn new(
+        network: &config::Network,
+        shared: Arc<Shared>,
+        tcp: impl IntoIterator<Item = (TcpListener, Port)>,
+        unix: Option<UnixSocket>,
+    ) -> io::Result<Self> {
+        let source = |socket: Socket, port, unix| {
+            Ok(Source { socket: tokio::net::TcpStream::from_std(socket.into())?, port, unix })
+        };
+        let tcp = tcp.into_iter().map(|(socket, port)| source(socket.into_std()?.into(), port, None));
+        let unix = unix.map(|(socket, file)| source(socket, Port::Ordinary, Some(file)));
+        let sockets = tcp.chain(unix).collect::<io::Result<_>>()?;
         let workers = Worker::start_all(network.io_threads, &shared, network.shutdown_timeout)?;
         let adapts = network.adaptive_io_threads && workers.len() > 1;
-        Ok(Self { sockets: Vec::new(), workers, adapts, drain: network.shutdown_timeout, shared })
+        Ok(Self { sockets, workers, adapts, drain: network.shutdown_timeout, shared })
     }
 
-    /// Also serves these sockets.
-    #[must_use]
-    pub fn with_sockets(mut self, port: Port, sockets: impl IntoIterator<Item = TcpListener>) -> Self {
-        self.sockets.extend(sockets.into_iter().map(|socket| Source::Tcp(socket, port)));
-        self
-    }
-
-    /// Also serves a Unix socket, if there is one.
-    #[must_use]
-    pub fn with_unix_socket(mut self, socket: Option<UnixSocket>) -> Self {
-        self.sockets.extend(socket.map(Source::Unix));
-        self
-    }
-
-    /// The next connection. The sockets take turns at being polled first, so that a busy socket cannot starve another.
-    async fn accept(&self, turn: usize) -> io::Result<Accepted> {
-        let (late, early) = self.sockets.split_at(turn % self.sockets.len());
+    /// The next connection, and the index of its socket. The sockets take turns at being polled first, so that a busy
+    /// socket cannot starve another.
+    async fn accept(&self, turn: usize) -> (usize, io::Result<(TcpStream, SocketAddr)>) {
         poll_fn(|cx| {
-            let mut polled = early.iter().chain(late).map(|source| source.poll_accept(cx));
+            let order = (0..self.sockets.len()).map(|step| (turn + step) % self.sockets.len());
+            let mut polled = order.map(|at| self.sockets[at].poll_accept(cx).map(|accepted| (at, accepted)));
             polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
         })
         .await
@@ -119,12 +115,12 @@ impl Listener {
             tasks.spawn(adaptation::watch(Arc::clone(&self.shared.assignments), threads));
         }
         for number in 0.. {
-            let accepted = tokio::select! {
+            let (source, accepted) = tokio::select! {
                 accepted = self.accept(number) => accepted,
                 _ = stopping.wait_for(|stopping| *stopping) => break,
             };
             match accepted {
-                Ok(accepted) => self.admit(accepted, self.shared.assignments.assign(number)),
+                Ok(accepted) => self.admit(source, accepted, self.shared.assignments.assign(number)),
                 Err(error) => {
                     self.report_failure(&error);
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
@@ -143,10 +139,10 @@ impl Listener {
         self.shared.node.clients.note_refusal(None, "accept_failed", message);
     }
 
-    fn admit(&mut self, accepted: Accepted, assignment: Assignment) {
-        let Accepted { stream, address, port, is_unix } = accepted;
+    fn admit(&mut self, source: usize, (stream, address): (TcpStream, SocketAddr), assignment: Assignment) {
+        let Source { port, unix, .. } = &self.sockets[source];
         let limit = self.shared.node.settings.max_connections();
-        let local = if is_unix { address } else { stream.local_addr().unwrap_or(address) };
+        let local = if unix.is_some() { address } else { stream.local_addr().unwrap_or(address) };
         let refused = |reason| {
             ConnectionRefused { client: address, reason, limit, protocol: "resp" }.emit();
             self.shared.node.clients.note_refusal(Some(address), reason, "");
@@ -162,16 +158,13 @@ impl Listener {
             drop((&stream).write(TOO_MANY_CLIENTS));
             return;
         };
-        if !is_unix && let Err(error) = self.prepare(&stream) {
+        if let Some(file) = unix {
+            registration.client().unix_socket.get_or_init(|| file.path.to_string_lossy().into());
+        } else if let Err(error) = self.prepare(&stream) {
             ConnectionAcceptFailed { protocol: "resp", message: &error.to_string() }.emit();
             return;
         }
-        for source in self.sockets.iter().filter(|_| is_unix) {
-            if let Source::Unix(socket) = source {
-                registration.client().unix_socket.get_or_init(|| socket.path().to_string_lossy().into());
-            }
-        }
-        let admission = Admission { registration, port, assignment };
+        let admission = Admission { registration, port: *port, assignment };
         // If the thread has exited, this drops the registration.
         drop(self.free_worker(assignment.thread).connections.send(Arrival::Accepted(stream, admission)));
     }

@@ -77,9 +77,8 @@ impl Server {
         };
         let socket = bind(([127, 0, 0, 1], 0).into(), 64).unwrap();
         let address = socket.local_addr().unwrap();
-        let serving = tokio::spawn(
-            Listener::new(&network, Arc::new(shared)).unwrap().with_sockets(Port::Ordinary, [socket]).serve(),
-        );
+        let listener = Listener::new(&network, Arc::new(shared), [(socket, Port::Ordinary)], None);
+        let serving = tokio::spawn(listener.unwrap().serve());
         Self { fixture, assignments, authority, address, stop, serving }
     }
 

@@ -1,52 +1,36 @@
 //! The Unix socket listener for RESP.
 
-use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::task::{Context, Poll};
 use std::{fs, io};
 
 use socket2::{Domain, SockAddr, Socket, Type};
-use tokio::net::UnixListener;
 
-/// A listening Unix socket. Dropping it removes the socket file.
-pub struct UnixSocket {
-    listener: UnixListener,
-    path: PathBuf,
+/// A listening Unix socket and its file.
+pub type UnixSocket = (Socket, SocketFile);
+
+/// Dropping it removes the file.
+pub struct SocketFile {
+    pub(super) path: PathBuf,
     inode: u64,
 }
 
-impl UnixSocket {
-    /// Listens at `path` with these mode bits, replacing a stale socket file.
-    ///
-    /// # Errors
-    /// Another process listens there, the path is not a socket, or the system refuses.
-    pub fn bind(path: &Path, mode: u32, backlog: u32) -> io::Result<Self> {
-        let address = SockAddr::unix(path)?;
-        remove_stale(path, &address)?;
-        let socket = nonblocking_socket()?;
-        socket.bind(&address)?;
-        // No client can connect before `listen`, so none gets in under the umask's permissions.
-        fs::set_permissions(path, fs::Permissions::from_mode(mode))?;
-        socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
-        let listener = UnixListener::from_std(OwnedFd::from(socket).into())?;
-        Ok(Self { listener, path: path.to_owned(), inode: fs::metadata(path)?.ino() })
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// The next connection, as a `TcpStream` although it is not TCP.
-    ///
-    /// A connection is only read, written and shut down, which are the same system calls for both families. Sharing
-    /// the type avoids another instantiation of the connection loop, and a branch in the existing ones.
-    pub(super) fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<std::net::TcpStream>> {
-        self.listener.poll_accept(cx).map(|accepted| Ok(OwnedFd::from(accepted?.0.into_std()?).into()))
-    }
+/// Listens at `path` with these mode bits, replacing a stale socket file.
+///
+/// # Errors
+/// Another process listens there, the path is not a socket, or the system refuses.
+pub fn bind(path: &Path, mode: u32, backlog: u32) -> io::Result<UnixSocket> {
+    let address = SockAddr::unix(path)?;
+    remove_stale(path, &address)?;
+    let socket = nonblocking_socket()?;
+    socket.bind(&address)?;
+    // No client can connect before `listen`, so none gets in under the umask's permissions.
+    fs::set_permissions(path, fs::Permissions::from_mode(mode))?;
+    socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
+    Ok((socket, SocketFile { path: path.to_owned(), inode: fs::metadata(path)?.ino() }))
 }
 
-impl Drop for UnixSocket {
+impl Drop for SocketFile {
     fn drop(&mut self) {
         // Another process may have replaced the file. One that is left behind is removed at the next start.
         if fs::metadata(&self.path).is_ok_and(|found| found.ino() == self.inode) {

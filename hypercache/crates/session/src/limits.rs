@@ -198,6 +198,8 @@ pub struct MemoryUsage {
     pub(super) task: AtomicUsize,
     /// Unused capacity of the query buffer.
     pub(super) query_free: AtomicUsize,
+    /// Input that was read while the replies were stalled.
+    pub(super) early: AtomicU64,
     /// Replies that the socket has not accepted.
     pub(super) unsent: AtomicUsize,
     /// Commands queued for `EXEC`.

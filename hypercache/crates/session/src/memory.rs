@@ -63,6 +63,12 @@ impl Client {
         self.account();
     }
 
+    /// Records the size of the input that was read while the replies were stalled.
+    pub fn note_early_input(&self, bytes: usize) {
+        self.memory_usage.early.store(bytes as u64, Relaxed);
+        self.account();
+    }
+
     #[inline]
     pub fn note_query_free(&self, bytes: usize) {
         self.memory_usage.query_free.store(bytes, Relaxed);

@@ -290,13 +290,9 @@ impl Waiting {
 
     /// Waits for the answer, which is `Answer::Unserved` if the deadline passes first.
     pub async fn over(&self) {
-        match self.deadline {
-            None => self.parked.answered().await,
-            Some(deadline) => {
-                if tokio::time::timeout_at(deadline.into(), self.parked.answered()).await.is_err() {
-                    self.parked.answer_if(|| Some(Answer::Unserved));
-                }
-            }
+        let Some(deadline) = self.deadline else { return self.parked.answered().await };
+        if tokio::time::timeout_at(deadline.into(), self.parked.answered()).await.is_err() {
+            self.parked.answer_if(|| Some(Answer::Unserved));
         }
     }
 }

@@ -243,7 +243,7 @@ impl Client {
             commands: self.commands.load(Relaxed),
             bytes_in: self.bytes_in.load(Relaxed),
             bytes_out: self.bytes_out.load(Relaxed),
-            query_bytes: self.query_bytes.load(Relaxed),
+            query_bytes: self.query_bytes.load(Relaxed) + self.memory_usage.early.load(Relaxed),
         }
     }
 

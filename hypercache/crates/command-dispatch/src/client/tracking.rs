@@ -64,7 +64,7 @@ const CACHING_WITHOUT_OPTIN: ReplyError =
 const CACHING_WITHOUT_OPTOUT: ReplyError =
     ReplyError::err("CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
 
-/// A generous limit on the prefixes of one client. Every changed key is compared with all of them.
+/// A generous limit on the prefixes of one client. A new prefix is compared with all of them.
 const PREFIXES_MAX: usize = 1024;
 const TOO_MANY_PREFIXES: ReplyError = ReplyError::err("too many prefixes");
 

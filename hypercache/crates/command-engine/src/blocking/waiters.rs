@@ -1,11 +1,11 @@
 //! The node's index of blocked commands. Each shard has the queues of its own keys.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use hashbrown::HashMap;
-use hypercache_base::budget::tables::is_sparse;
 use hypercache_command::ReplyError;
 use hypercache_command::context::Place;
 use hypercache_command::context::wait::Awaited;
@@ -28,25 +28,18 @@ pub struct Waiters {
 struct Index {
     by_id: HashMap<u64, Arc<Waiter>>,
     /// The number of waiters of each key.
-    keys: HashMap<Place, usize>,
+    keys: BTreeMap<Place, usize>,
     /// The same for consumer group reads, which also wake when their key is deleted.
-    group_keys: HashMap<Place, usize>,
+    group_keys: BTreeMap<Place, usize>,
     /// The earliest `Awaited::retry_at` for each of the `group_keys` that has one.
-    retries: HashMap<Place, u64>,
+    retries: BTreeMap<Place, u64>,
 }
 
 /// Counts one waiter less. Returns whether it was the key's last.
-fn count_down(counts: &mut HashMap<Place, usize>, place: Place) -> bool {
-    let Some(count) = counts.get_mut(&place) else { return false };
-    *count -= 1;
-    let was_last = *count == 0;
-    if was_last {
-        counts.remove(&place);
-        if is_sparse(counts.len(), counts.capacity()) {
-            counts.shrink_to_fit();
-        }
-    }
-    was_last
+fn count_down(counts: &mut BTreeMap<Place, usize>, place: Place) -> bool {
+    let Entry::Occupied(mut count) = counts.entry(place) else { return false };
+    *count.get_mut() -= 1;
+    *count.get() == 0 && count.remove() == 0
 }
 
 impl Waiters {

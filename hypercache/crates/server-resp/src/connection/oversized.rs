@@ -85,11 +85,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if replies.is_empty() || !self.session.client.may_wait(replies.len()) {
             return;
         }
-        if self.unsent.is_empty() {
-            self.unsent = replies;
-        } else {
-            self.unsent.append(&replies);
-        }
+        self.unsent.absorb(replies);
         self.ready.get_or_insert(self.session.timer.last());
         self.session.client.note_unsent(self.unsent.len());
     }

@@ -12,7 +12,7 @@ use hypercache_session::Client;
 use hypercache_session::pending_commit::PendingCommit;
 use hypercache_session::pubsub::broker::Subscriptions;
 use hypercache_telemetry::nanoseconds;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Connection;
 use crate::connection::end_reason::EndReason;
@@ -116,11 +116,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Sends the buffered replies.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
         match self.unsent.plain() {
-            Some(bytes) => self.stream.write_all(bytes).await?,
-            None => self.stream.write_all_buf(&mut self.unsent.reader()).await?,
+            Some(bytes) => self.stream.send(bytes).await?,
+            None => self.stream.send(self.unsent.reader()).await?,
         }
-        // TLS may buffer data, which counts as unsent until this flush. A plain stream buffers nothing.
-        self.stream.flush().await?;
         if !self.unsent.is_empty() {
             self.buffers.round.give_back(std::mem::take(&mut self.unsent).into_buffer());
         }
@@ -136,7 +134,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Writes without blocking, and returns the number of bytes that the socket accepted.
     fn write_now(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> usize {
-        match Pin::new(&mut self.stream).poll_write(cx, bytes) {
+        match Pin::new(&mut self.stream.stream).poll_write(cx, bytes) {
             Poll::Ready(Ok(sent)) => sent,
             // An error recurs when `flush` sends the buffered replies, and is handled then.
             Poll::Ready(Err(_)) | Poll::Pending => 0,

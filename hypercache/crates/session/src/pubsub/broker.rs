@@ -343,7 +343,7 @@ impl Subscriptions {
     /// The subscribed names, sorted.
     pub fn names(&self, topic: Topic) -> Vec<Box<[u8]>> {
         let mut names: Vec<_> = self.names[topic as usize].iter().cloned().collect();
-        names.sort();
+        names.sort_unstable();
         names
     }
 
@@ -406,22 +406,21 @@ mod tests {
 
     use super::*;
 
-    fn client(id: u64) -> Arc<Client> {
+    fn subscriber(broker: &Arc<Broker>, id: u64, channels: &[&str]) -> (Arc<Client>, Subscriptions) {
         let here = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
-        Arc::new(Client::new(id, here, here))
+        let client = Arc::new(Client::new(id, here, here));
+        let mut subscriptions = Subscriptions::new(Arc::clone(broker), Arc::clone(&client));
+        channels.iter().for_each(|name| subscriptions.add(Topic::Channel, name.as_bytes()));
+        (client, subscriptions)
     }
 
     #[test]
     fn a_message_reaches_each_subscription_in_its_clients_protocol() {
         let broker = Arc::new(Broker::default());
-        let (old, new) = (client(1), client(2));
+        let (old, _first) = subscriber(&broker, 1, &["news", "news"]);
+        let (new, mut second) = subscriber(&broker, 2, &["news"]);
         new.set_protocol(Protocol::Resp3);
-        let mut first = Subscriptions::new(Arc::clone(&broker), Arc::clone(&old));
-        let mut second = Subscriptions::new(Arc::clone(&broker), Arc::clone(&new));
-        first.add(Topic::Channel, b"news");
-        first.add(Topic::Channel, b"news");
-        second.add(Topic::Channel, b"news");
-        second.add(Topic::Pattern, b"n*");
+        ["n*", "ne?", "news.*"].iter().for_each(|pattern| second.add(Topic::Pattern, pattern.as_bytes()));
         assert_eq!(broker.publish(b"news", b"hi"), 3);
         assert_eq!(old.mailbox.take().to_vec(), b"*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
         let both = new.mailbox.take().to_vec();
@@ -434,8 +433,7 @@ mod tests {
     #[test]
     fn dropping_subscriptions_removes_them_from_the_broker() {
         let broker = Arc::new(Broker::default());
-        let client = client(1);
-        let mut all = Subscriptions::new(Arc::clone(&broker), Arc::clone(&client));
+        let (client, mut all) = subscriber(&broker, 1, &[]);
         for topic in TOPICS {
             all.add(topic, b"a");
             all.add(topic, b"b");
@@ -456,12 +454,8 @@ mod tests {
     #[test]
     fn a_killed_client_receives_no_messages() {
         let broker = Arc::new(Broker::default());
-        let (dead, alive) = (client(1), client(2));
-        let mut first = Subscriptions::new(Arc::clone(&broker), Arc::clone(&dead));
-        let mut second = Subscriptions::new(Arc::clone(&broker), Arc::clone(&alive));
-        first.add(Topic::Channel, b"news");
-        first.add(Topic::Channel, b"own");
-        second.add(Topic::Channel, b"news");
+        let (dead, _first) = subscriber(&broker, 1, &["news", "own"]);
+        let (alive, _second) = subscriber(&broker, 2, &["news"]);
         dead.disconnect(CloseReason::Killed);
         assert_eq!(broker.publish(b"news", b"hi"), 1);
         assert_eq!((dead.mailbox.waiting_bytes(), alive.mailbox.waiting_bytes() > 0), (0, true));
@@ -472,12 +466,10 @@ mod tests {
     #[test]
     fn a_subscriber_that_does_not_read_is_disconnected() {
         let broker = Arc::new(Broker::default());
-        let client = client(1);
-        let mut subscriptions = Subscriptions::new(Arc::clone(&broker), Arc::clone(&client));
-        subscriptions.add(Topic::Channel, b"c");
-        let payload = vec![0; 1 << 20];
+        let [(client, _first), (other, _second)] = [1, 2].map(|id| subscriber(&broker, id, &["c"]));
         for _ in 0..40 {
-            broker.publish(b"c", &payload);
+            broker.publish(b"c", &vec![0; 1 << 20]);
+            assert!(other.mailbox.take().plain().is_none(), "a large message is shared");
         }
         assert_eq!(client.close_reason(), Some(CloseReason::OutputLimit));
     }

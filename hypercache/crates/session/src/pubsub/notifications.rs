@@ -2,11 +2,11 @@
 
 mod subkeys;
 
-use std::io::Write;
 use std::sync::Arc;
 
 use hypercache_store::Registry;
 use hypercache_store::events::{Cause, Channel, EventClass, Listener, Notice, Notices};
+use smallvec::SmallVec;
 
 use crate::Clients;
 use crate::pubsub::Broker;
@@ -20,6 +20,13 @@ pub enum Reach {
     Allowed,
     /// The subscriber's user starts in this store, so it also gets them on the channels of database 0.
     Home,
+}
+
+/// The name of a notification's channel.
+fn channel(kind: &str, notice: &Notice, parts: &[&[u8]]) -> Vec<u8> {
+    let mut store = itoa::Buffer::new();
+    let head = ["__", kind, "@", store.format(notice.store), "__:"].map(str::as_bytes);
+    head.iter().chain(parts).copied().collect::<SmallVec<_, 8>>().concat()
 }
 
 /// If a channel carries notifications: their store, and the parts of the name before and after its index.
@@ -71,17 +78,19 @@ impl Notifier {
 
     fn publish(&self, notice: &Notice, event: &str) {
         let selection = self.registry.interests.now().selection();
-        let (store, key) = (notice.store, &notice.key);
         if selection.has(Channel::Keyspace) {
-            let mut channel = Vec::with_capacity(key.len() + 24);
-            // Writing to memory does not fail.
-            let _written = write!(channel, "__keyspace@{store}__:");
-            channel.extend_from_slice(key);
-            self.broker.announce(Topic::Channel, &channel, event.as_bytes());
+            self.broker.announce(
+                Topic::Channel,
+                &channel("keyspace", notice, &[&notice.key]),
+                event.as_bytes(),
+            );
         }
         if selection.has(Channel::Keyevent) {
-            let channel = format!("__keyevent@{store}__:{event}");
-            self.broker.announce(Topic::Channel, channel.as_bytes(), key);
+            self.broker.announce(
+                Topic::Channel,
+                &channel("keyevent", notice, &[event.as_bytes()]),
+                &notice.key,
+            );
         }
         if !notice.fields.is_empty() {
             subkeys::publish(selection, notice, event, |channel, message| {

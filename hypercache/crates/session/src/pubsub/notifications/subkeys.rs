@@ -10,11 +10,7 @@ pub(super) fn publish(
     mut send: impl FnMut(&[u8], &[u8]),
 ) {
     let (key, event) = (&*notice.key, event.as_bytes());
-    let channel = |kind: &str, parts: &[&[u8]]| {
-        let mut name = format!("__{kind}@{}__:", notice.store).into_bytes();
-        parts.iter().for_each(|part| name.extend_from_slice(part));
-        name
-    };
+    let channel = |kind: &str, parts: &[&[u8]]| super::channel(kind, notice, parts);
     let fields = &length_prefixed(&notice.fields)[..];
     if selection.has(Channel::Subkeyspace) {
         send(&channel("subkeyspace", &[key]), &[event, fields].join(&b'|'));
