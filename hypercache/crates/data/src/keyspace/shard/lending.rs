@@ -35,7 +35,7 @@ impl Shard {
 
     /// Whether a key is not on loan, and has no blocked clients, whose commands could need a key that is.
     pub(in crate::keyspace) fn is_free(&self, hash: u64) -> bool {
-        self.lent.binary_search(&hash).is_err() && self.waits.count(hash) == 0
+        self.lent.binary_search(&hash).is_err() && self.waits.heads(hash).next().is_none()
     }
 
     pub(in crate::keyspace) fn move_out(
