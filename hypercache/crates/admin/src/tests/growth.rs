@@ -19,17 +19,13 @@ const COMMANDS: [&str; 7] = [
 ];
 
 fn allocated(size: u16) -> [u64; COMMANDS.len()] {
-    let directory = tempfile::tempdir().unwrap();
-    let mut fixture = Fixture::with(|config| config.node.data_dir = directory.path().into());
+    let mut fixture = Fixture::new();
     let _clients = Vec::from_iter((0..size).map(|port| fixture.connect(1000 + port)));
     for number in 0..size {
         fixture.raw(&format!("ACL SETUSER user{number} on >secret +@read ~*"));
     }
-    fixture.raw(&String::from_iter((0..size).map(|it| format!(" ~{it}:*"))).replacen(
-        ' ',
-        "ACL SETUSER wide +get ",
-        1,
-    ));
+    fixture
+        .raw(&format!("ACL SETUSER wide +get{}", String::from_iter((0..size).map(|it| format!(" ~{it}:*")))));
     own_users::open(&fixture.node, true).unwrap();
     let costs = COMMANDS.map(|command| {
         // The first calls fill caches and write the file of users.
@@ -39,7 +35,7 @@ fn allocated(size: u16) -> [u64; COMMANDS.len()] {
         thread_allocated_bytes().unwrap() - before
     });
     // The file has every edit, and a crash during the next one loses no other.
-    let path = directory.path().join("users.json");
+    let path = fixture.node.config.node.data_dir.join("users.json");
     std::fs::write(&path, [std::fs::read(&path).unwrap(), b"{\"remove\":[\"us\0\0".to_vec()].concat())
         .unwrap();
     let users = crate::shared_state::users::definitions_of(&fixture.node.authenticator.users.everyone());
