@@ -87,11 +87,6 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn remove_due(model: &mut BTreeMap<String, (String, Option<u64>)>, now: u64, removed: &[String]) -> bool {
-    let due: Vec<u64> = removed.iter().filter_map(|field| model.remove(field)?.1).collect();
-    due.iter().all(|deadline| *deadline <= now)
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
@@ -103,7 +98,6 @@ proptest! {
     ) {
         let (mut hash, mut model) = (Hash::new(), BTreeMap::<String, (String, Option<u64>)>::new());
         for step in steps {
-            let before: Vec<String> = model.keys().cloned().collect();
             let result = match &step {
                 Step::Set(field, value, at) => usize::from(hash.set(pair(field, value, *at), &limits)),
                 Step::Remove(field) => usize::from(hash.remove(field.as_bytes())),
@@ -118,9 +112,8 @@ proptest! {
                 }
                 Step::RemoveDue(now, budget) => {
                     let due = model.values().filter(|(_, at)| at.is_some_and(|at| at <= now)).count();
-                    let gone: Vec<_> =
-                        before.into_iter().filter(|field| hash.pair(field.as_bytes()).is_none()).collect();
-                    prop_assert!(remove_due(&mut model, now, &gone), "only those that are due");
+                    let mut gone = model.extract_if(.., |field, _| hash.pair(field.as_bytes()).is_none());
+                    prop_assert!(gone.all(|(_, (_, at))| at.is_some_and(|at| at <= now)), "only those that are due");
                     due.min(budget)
                 }
             };

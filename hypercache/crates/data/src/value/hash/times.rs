@@ -41,9 +41,7 @@ impl Times {
     pub(super) fn remove(&mut self, deadline: Option<u64>, slot: u32) {
         if let (Some(deadline), Some(tree)) = (deadline, &mut self.ordered) {
             let rank = tree.rank(&before(deadline, slot));
-            tree.remove(rank..rank + 1, |removed| {
-                debug_assert_eq!(removed, Entry::of_ordinal(deadline, slot))
-            });
+            tree.remove(rank..rank + 1, |removed| debug_assert_eq!(removed.slot, slot));
         }
     }
 

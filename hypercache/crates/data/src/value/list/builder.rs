@@ -44,6 +44,7 @@ impl Builder {
     pub fn finish(mut self, is_large: bool) -> List {
         if is_large || !self.full.is_empty() || self.last.entries().listpack_bytes() > bytes_max(self.size) {
             self.close_chunk(0);
+            self.full.shrink_to_fit();
             return List(Form::Large(Box::new(Pieces::of(self.full))));
         }
         let entries = self.last.entries();

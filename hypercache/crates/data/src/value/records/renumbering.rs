@@ -27,7 +27,6 @@ impl Renumbering {
         Self { removed, len: left as u32, moved }
     }
 
-    #[inline]
     pub(super) fn is_removed(&self, number: u32) -> bool {
         self.removed[number as usize / 64] >> (number % 64) & 1 == 1
     }

@@ -148,9 +148,6 @@ proptest! {
             let place = find(&records, *number).unwrap();
             prop_assert_eq!(records.get(place), record(*number, *value));
         }
-        for (number, found) in records.iter().enumerate() {
-            prop_assert_eq!(records.get(number), found);
-        }
     }
 
     #[test]

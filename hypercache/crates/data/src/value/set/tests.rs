@@ -10,9 +10,7 @@ const SMALL: Limits =
 
 fn set(members: &[&str], limits: &Limits) -> Set {
     let mut set = Set::new();
-    members.iter().for_each(|member| {
-        set.insert(Element::Bytes(member.as_bytes()), limits);
-    });
+    members.iter().for_each(|member| _ = set.insert(Element::Bytes(member.as_bytes()), limits));
     set
 }
 

@@ -9,9 +9,7 @@ const SMALL: Limits = Limits { zset_listpack_entries: 6, zset_listpack_value: 5,
 
 fn zset(pairs: &[(&str, f64)], limits: &Limits) -> ZSet {
     let mut zset = ZSet::new();
-    pairs.iter().for_each(|(member, score)| {
-        zset.set(member.as_bytes(), *score, limits);
-    });
+    pairs.iter().for_each(|(member, score)| _ = zset.set(member.as_bytes(), *score, limits));
     zset
 }
 
@@ -29,15 +27,9 @@ fn defragmentation_shrinks_a_drained_tree_and_counts_its_bytes() {
 
 #[test]
 fn encodings_change_at_the_limits_and_stay() {
-    for (count, member, encoding) in [(6, "m", "listpack"), (7, "m", "skiplist"), (1, "longer", "skiplist")] {
+    for (count, member, encoding) in [(6, "m", "listpack"), (7, "m", "skiplist"), (1, "large", "skiplist")] {
         let mut zset = ZSet::new();
-        (0..count).for_each(|number| {
-            zset.set(
-                format!("{member}{}", if count > 1 { number.to_string() } else { String::new() }).as_bytes(),
-                1.0,
-                &SMALL,
-            );
-        });
+        (0..count).for_each(|number| _ = zset.set(format!("{member}{number}").as_bytes(), 1.0, &SMALL));
         assert_eq!(zset.encoding(), encoding, "{count} {member}");
         zset.remove(b"m0");
         assert_eq!(zset.encoding(), encoding, "{count} {member}");

@@ -1,7 +1,7 @@
 //! An order-statistic B+ tree: finds an entry by rank, or an entry's rank, in logarithmic time.
 //!
 //! The tree stores only scores and record slots. Ordering equal scores requires the records, so the caller
-//! supplies the comparison.
+//! supplies the comparison: a predicate that is true for all entries before a position, and false for the rest.
 
 use std::ops::Range;
 
@@ -41,11 +41,6 @@ impl Entry {
         f64::from_bits(if ordered >> 63 == 0 { !ordered } else { ordered & !(1 << 63) })
     }
 }
-
-/// A partition predicate: true for all entries before a position, and false for the rest.
-pub trait Before: Fn(Entry) -> bool {}
-
-impl<F: Fn(Entry) -> bool> Before for F {}
 
 #[derive(Debug)]
 pub struct Tree {
@@ -88,7 +83,7 @@ impl Tree {
     }
 
     /// Inserts an entry at the partition point of `before`.
-    pub fn insert(&mut self, entry: Entry, before: &impl Before) {
+    pub fn insert(&mut self, entry: Entry, before: &impl Fn(Entry) -> bool) {
         let Some(upper) = self.root.insert(entry, before, &mut self.bytes) else { return };
         let lower = std::mem::replace(&mut self.root, Node::Leaf(Vec::new()));
         let mut children = Vec::new();
@@ -113,7 +108,7 @@ impl Tree {
     }
 
     /// The number of entries that satisfy `before`.
-    pub fn rank(&self, before: &impl Before) -> usize {
+    pub fn rank(&self, before: &impl Fn(Entry) -> bool) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
         loop {
             match node {
@@ -160,7 +155,7 @@ impl Tree {
     }
 
     /// Changes the slot of the last entry that satisfies `up_to`.
-    pub(super) fn set_slot(&mut self, up_to: &impl Before, old: u32, new: u32) {
+    pub(super) fn set_slot(&mut self, up_to: &impl Fn(Entry) -> bool, old: u32, new: u32) {
         let mut node = &mut self.root;
         loop {
             match node {
@@ -235,7 +230,7 @@ impl Node {
     }
 
     /// Inserts an entry. Returns the upper part if the node was split.
-    fn insert(&mut self, entry: Entry, before: &impl Before, bytes: &mut usize) -> Option<Self> {
+    fn insert(&mut self, entry: Entry, before: &impl Fn(Entry) -> bool, bytes: &mut usize) -> Option<Self> {
         match self {
             Self::Leaf(entries) => {
                 let at = entries.partition_point(|other| before(*other));
@@ -337,7 +332,7 @@ impl Node {
 }
 
 /// The child that contains the partition point of `before`.
-fn child_before(children: &[Child], before: &impl Before) -> usize {
+fn child_before(children: &[Child], before: &impl Fn(Entry) -> bool) -> usize {
     children.partition_point(|child| before(child.first)).saturating_sub(1)
 }
 
