@@ -320,7 +320,10 @@ impl Planner<'_> {
         if leader.is_some() && leader == self.me && self.is_alone() {
             return Ok(Plan::Here);
         }
-        Ok(Plan::Ask(vec![Part::new(leader, Anchor::Partition(at))], Join::Page(end)))
+        // The page of the last leader, such as that of an unsharded store, is the reply.
+        let join =
+            if end == self.registry.partitions() { Join::Merge(Merge::Alike) } else { Join::Page(end) };
+        Ok(Plan::Ask(vec![Part::new(leader, Anchor::Partition(at))], join))
     }
 
     /// The leader of a store's slot range `at`, and the first later range that has another leader.

@@ -18,6 +18,8 @@ pub struct ClusterScan {
     next: Position,
     keys: Vec<u8>,
     count: usize,
+    /// Whether the last leader has visited all its keys.
+    is_over: bool,
 }
 
 impl ClusterScan {
@@ -31,8 +33,8 @@ impl ClusterScan {
             self.keys.extend_from_slice(key);
             self.count += 1;
         }
-        let is_over = cursor == 0 || keyspace.partition_at(cursor) >= end;
-        self.next = match is_over {
+        self.is_over = cursor == 0 || keyspace.partition_at(cursor) >= end;
+        self.next = match self.is_over {
             true if end >= keyspace.partitions() => 0,
             true => keyspace.partition_begin(end),
             false => cursor,
@@ -40,13 +42,13 @@ impl ClusterScan {
         Some(())
     }
 
-    /// Whether the scan has reached its `COUNT` or its end.
+    /// Whether the scan has ended, or has returned or visited `COUNT` keys. A pattern may match none of those.
     pub fn are_enough(&self, args: Args<'_>) -> bool {
         let is_count = |at: &usize| args[*at].eq_ignore_ascii_case(b"COUNT");
         let asked =
             (2..args.len()).step_by(2).find(is_count).and_then(|at| number::decimal(args.get(at + 1)?));
         let wanted = asked.and_then(|count| usize::try_from(count).ok()).unwrap_or(COUNT);
-        self.next == 0 || self.count >= wanted
+        self.next == 0 || !self.is_over || self.count >= wanted
     }
 
     /// The next request, and the partition at which another leader takes over.

@@ -85,6 +85,7 @@ async fn all_keys_are_found_counted_and_flushed_from_any_node() {
         }
         let page = client.call("SCAN 0 COUNT 1000").await;
         assert!(page.starts_with("*2 $1 0 *300 "), "one page has all the requested keys: {}", &page[..30]);
+        assert_ne!(client.call("SCAN 0 MATCH none").await, "*2 $1 0 *0", "one page visits only some keys");
         assert!(client.call("KEYS *").await.starts_with("*300 "));
         assert!(keys.contains(client.call("RANDOMKEY").await.split(' ').nth(1).unwrap()));
         client
