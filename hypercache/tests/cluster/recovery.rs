@@ -339,7 +339,7 @@ fn flush_and_stop(cluster: &mut Cluster, forgetful: &[usize]) -> String {
     format!("{before}ms")
 }
 
-fn start_at(cluster: &mut Cluster, indexes: &[usize], target: &str) {
+pub fn start_at(cluster: &mut Cluster, indexes: &[usize], target: &str) {
     for index in indexes {
         cluster.start_with(*index, |command| _ = command.args(["--recover-to", target]));
     }

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use hypercache_test_support::{Cluster, Outcome, STABLE_LEADERS, TestNode, wait_for, wait_until, wire};
 
+use crate::recovery::start_at;
 use crate::support::point_in_time::{load_function, run, target};
 
 const KEYS: usize = 40;
@@ -27,12 +28,6 @@ fn assert_filled(cluster: &Cluster, store: &str, value: &str) {
         for key in 0..KEYS {
             assert_eq!(client.text_when_served(&format!("GET key:{key}")), value, "{store} key:{key}");
         }
-    }
-}
-
-fn start_at(cluster: &mut Cluster, indexes: &[usize], target: &str) {
-    for index in indexes {
-        cluster.start_with(*index, |command| _ = command.args(["--recover-to", target]));
     }
 }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use hypercache_test_support::{Client, Cluster, ClusterBuilder, TestNode, text, wait_for, wait_until, wire};
+use hypercache_test_support::{Cluster, ClusterBuilder, TestNode, wait_for, wait_until};
 
+use crate::support::client_rules::pipeline;
 use crate::support::clock::Clock;
 use crate::support::telemetry::value_of;
 
@@ -37,12 +38,6 @@ fn read_locally(node: &TestNode, command: &str) -> String {
         let earlier = std::mem::replace(&mut count, served(node));
         replies.first().filter(|_| count > earlier && replies.len() == 1).cloned()
     })
-}
-
-fn pipeline(client: &mut Client, commands: &[String]) -> Vec<String> {
-    let encode = |command: &String| wire(&command.split(' ').collect::<Vec<_>>());
-    client.send(commands.iter().flat_map(encode).collect::<Vec<_>>());
-    commands.iter().map(|_| text(&client.reply())).collect()
 }
 
 /// The number after a field in a reply that has one element per line.
@@ -80,7 +75,7 @@ fn a_replica_answers_like_its_leader() {
         let value = number.to_string();
         assert_eq!(clients[number % 3].text(&format!("SET n {value}")), "OK");
         clients.iter_mut().for_each(|client| assert_eq!(client.text("GET n"), value));
-        let replies = pipeline(&mut clients[1], &["GET n", "INCR n", "GET n"].map(String::from));
+        let replies = pipeline(&mut clients[1], &["GET n", "INCR n", "GET n"]);
         assert_eq!(replies, [number, number + 1, number + 1].map(|it| it.to_string()));
     }
     assert_eq!(read_locally(replica, "GET n"), "60");
@@ -104,13 +99,33 @@ fn a_replica_counts_every_acknowledged_write() {
     let mut clients = [leader.client(), replica.client()];
     for keys in 1..100 {
         pipeline(&mut clients[keys % 2], &[format!("SET {keys} v")]);
-        let replies =
-            pipeline(&mut clients[1], &["INFO keyspace", "SET x v", "DBSIZE", "DEL x"].map(String::from));
+        let replies = pipeline(&mut clients[1], &["INFO keyspace", "SET x v", "DBSIZE", "DEL x"]);
         assert!(
             replies[0].contains(&format!("keys={keys},")) && replies[2] == (keys + 1).to_string(),
             "{replies:?}"
         );
     }
+}
+
+#[test]
+fn scripts_read_at_a_replica_after_a_failover_and_a_full_sync() {
+    let mut cluster = builder().start();
+    let [leader, replica, other] = roles(&cluster);
+    let mut client = cluster[replica].client();
+    let increment = "EVAL redis.call('GET',KEYS[1])return(redis.call('INCR',KEYS[1])) 1 n";
+    let check = |node: &TestNode, value: usize| {
+        let read = "EVAL return(redis.call('GET',KEYS[1])) 1 n";
+        assert_eq!([node.query(read), read_locally(node, read)], [value; 2].map(|it| it.to_string()));
+    };
+    for value in 1..=5 {
+        assert_eq!(client.text(increment), value.to_string());
+        [replica, other].into_iter().for_each(|node| check(&cluster[node], value));
+    }
+    cluster.fail_over(leader);
+    assert_eq!(client.text_when_served(increment), "6");
+    cluster.wipe_stores(leader);
+    cluster.start(leader);
+    roles(&cluster)[1..].iter().for_each(|node| check(&cluster[*node], 6));
 }
 
 #[test]

@@ -21,8 +21,8 @@ pub fn count(node: &TestNode, field: &str) -> u64 {
     rules(node)[0][field].as_u64().unwrap()
 }
 
-pub fn pipeline(client: &mut Client, lines: &[&str]) -> Vec<String> {
-    client.send(lines.iter().flat_map(|line| wire(&line.split(' ').collect::<Vec<_>>())).collect::<Vec<_>>());
+pub fn pipeline(client: &mut Client, lines: &[impl AsRef<str>]) -> Vec<String> {
+    client.send(Vec::from_iter(lines.iter().flat_map(|it| wire(&Vec::from_iter(it.as_ref().split(' '))))));
     lines.iter().map(|_| text(&client.reply())).collect()
 }
 

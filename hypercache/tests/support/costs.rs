@@ -28,9 +28,7 @@ pub fn prefix(node: &TestNode, pattern: &str) -> Value {
 }
 
 pub fn pipeline(client: &mut Client, lines: impl Iterator<Item = String>) {
-    let lines: Vec<_> = lines.collect();
-    client.send(lines.iter().flat_map(|line| wire(&line.split(' ').collect::<Vec<_>>())).collect::<Vec<_>>());
-    lines.iter().for_each(|_| drop(client.reply()));
+    super::client_rules::pipeline(client, &Vec::from_iter(lines));
 }
 
 #[track_caller]

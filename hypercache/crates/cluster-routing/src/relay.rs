@@ -275,6 +275,11 @@ impl Relay {
         id
     }
 
+    /// The id of a node's subscription, if it has one.
+    pub fn subscription_of(&self, node: NodeId) -> Option<u64> {
+        Some(self.queues.lock().get(&node)?.subscription?.0)
+    }
+
     /// Ends the subscriptions that have not been renewed.
     pub fn sweep(&self) {
         for queue in self.queues.lock().values_mut() {

@@ -3,8 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use hypercache_cluster_replication::Replication;
-use hypercache_cluster_replication::message::Confirmed;
-use hypercache_command::spec::{Flags, ReadKind};
+use hypercache_command::spec::{Flags, ReadKind, Run};
 use hypercache_command::{Call, Execution};
 use hypercache_command_engine::Executor;
 use hypercache_command_engine::replica_read::ReplicaRead;
@@ -18,6 +17,7 @@ use metrics::Counter;
 
 use crate::Router;
 use crate::routed::held;
+use crate::transactions::can_pipeline;
 
 #[derive(Debug)]
 pub(super) struct ReplicaReads {
@@ -72,7 +72,7 @@ impl Router {
             return Ok(Ok(held));
         }
         // The leader must see a tracked read, to invalidate it later.
-        if matches!(kind, ReadKind::LeaderOnly | ReadKind::Statistics)
+        if !self.may_only_read(call, session)
             || session.client.tracking.mode().is_some()
             || self.check_leader_not_busy(call, session).is_err()
         {
@@ -88,12 +88,21 @@ impl Router {
         Ok(outcome)
     }
 
-    /// Records the position in a leader's answer.
-    pub(super) fn note_confirmed(&self, confirmed: Confirmed) {
-        self.replication().inspect(|replication| replication.note_confirmed(confirmed));
+    /// Whether a command may be tried on this node's replica.
+    #[inline]
+    fn may_only_read(&self, call: &Call<'_>, session: &Session) -> bool {
+        let suits = match (call.command.spec.run, &session.transaction) {
+            (Run::Script(_), _) => self.scripts.is_shared(call, self.is_unsharded(session.store)),
+            (Run::Session(_), Some(it)) if !it.has_failed && !it.queued.is_empty() => {
+                it.queued.iter().all(|queued| queued.command.suits_lease())
+            }
+            (Run::Session(_), _) => false,
+            _ => return !matches!(call.command.read_kind, ReadKind::LeaderOnly | ReadKind::Statistics),
+        };
+        suits && can_pipeline(self, session)
     }
 
-    fn replication(&self) -> Option<Arc<Replication>> {
+    pub(super) fn replication(&self) -> Option<Arc<Replication>> {
         self.replica_reads.get()?.replication.upgrade()
     }
 

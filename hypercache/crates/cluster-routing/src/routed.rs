@@ -179,14 +179,12 @@ impl<E: Executor> Routed<E> {
             && !session.routing.reads_replicas
             && router.planner(&map).unsharded(session.store).is_some();
         session.routing.led = is_led.then(|| (call.received, session.selected()));
-        if matches!(call.command.spec.run, Run::Script(_)) && router.is_unsharded(session.store) {
-            if !matches!(plan, Plan::Here) {
-                router.scripts.record(call.command, call.args);
-            } else if let Some(held) =
+        if matches!((call.command.spec.run, &plan), (Run::Script(_), Plan::Here))
+            && router.is_unsharded(session.store)
+            && let Some(held) =
                 router.await_scripts(router.scripts.missing(call.command, call.args).collect(), session)
-            {
-                return Ok(held);
-            }
+        {
+            return Ok(held);
         }
         let (parts, join) = match plan {
             Plan::Here
@@ -227,11 +225,13 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         if call.command.read_kind == ReadKind::Other {
-            if call.command.name == "DBSIZE"
-                && !session.redirected()
+            let is_script = matches!(call.command.spec.run, Run::Script(_));
+            if (is_script || call.command.name == "DBSIZE" && !session.redirected())
                 && let Ok(outcome) = router.serve_read(&self.inner, call, session, reply)
             {
                 return outcome;
+            } else if is_script && router.is_unsharded(session.store) {
+                router.scripts.record(call.command, call.args);
             }
             return self.forward(router, plan, call, session, reply);
         }
@@ -301,8 +301,8 @@ impl<E: Executor> Routed<E> {
         forwarded.effects = effects;
         forwarded.remote.execution_ns = execution_ns;
         if forwarded.is_settled() {
-            let delivered = forwarded.finish(reply.protocol());
-            reply.raw(&delivered.reply?);
+            forwarded.finish(reply.protocol());
+            reply.raw(&forwarded.reply?);
             return Ok(Execution { effects, ..Execution::default() });
         }
         Ok(forward_later(router, Some(map), session, forwarded, reply))
@@ -368,10 +368,12 @@ impl<E: Executor> Routed<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        if command == SessionCommand::Exec
-            && let Some(forwarded) = exec_later(router, call, session, reply)
-        {
-            return Ok(forwarded);
+        if command == SessionCommand::Exec {
+            if let Ok(outcome) = router.serve_read(&self.inner, call, session, reply) {
+                return outcome;
+            } else if let Some(forwarded) = exec_later(router, call, session, reply) {
+                return Ok(forwarded);
+            }
         }
         let may_overtake = |outbox: &Outbox| match command {
             SessionCommand::Ping | SessionCommand::Echo => true,
@@ -462,8 +464,6 @@ pub(super) fn forward_later(
             session,
         )),
     };
-    let me = router.view.me();
-    outbox.note_own(forwarded.parts.iter().any(|part| part.to == me && part.reply.is_none()));
     outbox.push(forwarded);
     session.routing.outbox.set(outbox);
     Execution { flow: Flow::Later, ..Execution::default() }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hypercache_command::script_cache::ScriptCache;
 use hypercache_command::spec::{Run, ScriptCommand};
-use hypercache_command::{Command, Execution};
+use hypercache_command::{Call, Command, Execution};
 use hypercache_resp::Args;
 use hypercache_session::Session;
 use hypercache_session::hold::Hold;
@@ -83,6 +83,20 @@ impl ScriptSources {
     pub fn clear(&self) {
         let forgotten = std::mem::take(&mut *self.0.write());
         drop(forgotten);
+    }
+
+    /// Whether a command calls a function or a recorded script, and so may run at a replica. A script that is sent only once
+    /// is thus compiled only by the leader. A sharded store's leaders fetch no sources, so they must get every `EVAL`.
+    pub(super) fn is_shared(&self, call: &Call<'_>, is_unsharded: bool) -> bool {
+        match call.command.spec.run {
+            Run::Script(ScriptCommand::Eval | ScriptCommand::EvalRo) => {
+                is_unsharded && self.0.read().with_source(&call.args[1]).is_some()
+            }
+            Run::Script(command) => {
+                command.is_call() && self.missing(call.command, call.args).next().is_none()
+            }
+            _ => false,
+        }
     }
 
     /// The digests in a command whose sources are not known.

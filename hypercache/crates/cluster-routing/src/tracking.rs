@@ -109,8 +109,9 @@ impl Router {
     }
 
     /// Waits until a client's mailbox has the invalidations for all writes so far. If an invalidation may be missing,
-    /// flushes the client's cache instead.
-    pub async fn await_invalidations(&self, client: &Client) {
+    /// flushes the client's cache instead. The leader with the subscription `confirmed` has just answered the client's
+    /// commands, and is not asked again.
+    pub async fn await_invalidations(&self, client: &Client, confirmed: u64) {
         let state = &self.tracking_clients.state;
         let needs_events = |state: &State| {
             state.coverage.is_some()
@@ -120,18 +121,30 @@ impl Router {
             return;
         }
         let map = Arc::clone(&self.view.map());
-        let coverage = self.renew_subscriptions(&map).await;
+        let coverage = self.renew_subscriptions(&map, confirmed).await;
         let is_complete = state.lock().coverage.as_ref().is_some_and(|previous| coverage.continues(previous));
         if let Some(tracking) = self.tracking.get().filter(|_| !is_complete) {
             tracking.invalidate_all_for(client.id);
         }
     }
 
-    async fn renew_subscriptions(&self, map: &ClusterMap) -> Coverage {
+    async fn renew_subscriptions(&self, map: &ClusterMap, confirmed: u64) -> Coverage {
         let mut leaders: BTreeSet<NodeId> =
             map.used_partitions().filter_map(|partition| partition.leader).collect();
         let leads = self.view.me().is_some_and(|me| leaders.remove(&me));
-        let calls = leaders.iter().map(|node| self.peers.call(*node, ForwardRequest::Track.alone(DEADLINE)));
+        let calls = leaders.iter().map(|node| async move {
+            let known = self
+                .tracking_clients
+                .state
+                .lock()
+                .coverage
+                .as_ref()
+                .and_then(|it| it.subscriptions.get(node).cloned());
+            match known {
+                Some(Ok(id)) if confirmed != 0 && id[..] == confirmed.to_le_bytes() => Ok(id),
+                _ => self.peers.call(*node, ForwardRequest::Track.alone(DEADLINE)).await,
+            }
+        });
         let answers = join_all(calls).await;
         Coverage {
             leadership: map.leadership(),
@@ -148,7 +161,7 @@ pub async fn follow_leaders(clients: Arc<TrackingClients>, router: Weak<Router>)
         while clients.need_events() {
             let Some(router) = router.upgrade() else { return };
             let (view, map) = (Arc::clone(&router.view), Arc::clone(&router.view.map()));
-            let coverage = router.renew_subscriptions(&map).await;
+            let coverage = router.renew_subscriptions(&map, 0).await;
             let has_gap = clients.state.lock().coverage.as_ref().is_some_and(|it| !coverage.continues(it));
             if let Some(tracking) = router.tracking.get().filter(|_| has_gap) {
                 tracking.invalidate_all_here(0);

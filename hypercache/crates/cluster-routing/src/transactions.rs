@@ -19,7 +19,7 @@ use crate::routed::{forward_later, held, park};
 use crate::unsharded::common_group;
 use crate::{Outbox, RemoteSession, Router};
 
-/// Whether a session's transactions can be forwarded with the other commands of their pipeline.
+/// Whether a session's transactions can be forwarded with the other commands of their pipeline, or run at a replica.
 pub fn can_pipeline(router: &Router, session: &Session) -> bool {
     // With monitors, `MULTI` would be reported by this node and the other commands by the leader.
     session.may_wait()

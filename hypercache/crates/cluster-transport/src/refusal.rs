@@ -26,10 +26,6 @@ pub enum Reason {
 
 /// The text of `Reason::NotServing` for a forwarded request.
 pub const NOT_SERVING: &str = "the node stops";
-/// The text of `Reason::NoStore`.
-pub const NO_STORE: &str = "the store has been dropped";
-/// The text of `Reason::NoMemory`.
-pub const NO_MEMORY: &str = "the node has no memory to receive the request";
 /// The text of `Reason::Unsupported` for a forwarded request.
 pub const UNKNOWN_REQUEST: &str = "unknown type of forwarded request";
 /// The text of `Reason::Unsupported` for a survey.
@@ -40,16 +36,9 @@ pub const CAPTURING: &str = "a snapshot, full sync or backup of the partition is
 impl Reason {
     /// The reason with this number. A newer build may send one that this build does not know.
     pub fn from_number(number: u8) -> Self {
-        match number {
-            1 => Self::NotServing,
-            2 => Self::NoStore,
-            3 => Self::NoMemory,
-            4 => Self::Unsupported,
-            5 => Self::Busy,
-            6 => Self::NotReplicated,
-            7 => Self::NotPersisted,
-            _ => Self::Other,
-        }
+        use Reason::{Busy, NoMemory, NoStore, NotPersisted, NotReplicated, NotServing, Unsupported};
+        let known = [NotServing, NoStore, NoMemory, Unsupported, Busy, NotReplicated, NotPersisted];
+        known.into_iter().find(|reason| *reason as u8 == number).unwrap_or(Self::Other)
     }
 }
 

@@ -129,6 +129,9 @@ impl Executor for Dispatch {
         if !self.node.settings.replica_reads() {
             return Err(ForwardReason::Disabled);
         }
+        if !matches!(call.command.spec.run, Run::Data(_)) {
+            return self.try_on_replica(call, session, reply);
+        }
         let outcome = self.engine.run_on_replica(call, session, reply)?;
         session.called = true;
         if !call.command.has_one_key(call.args) {
@@ -170,6 +173,23 @@ impl Dispatch {
             Run::Script(command) => self.script(command, call, session, reply),
             _ => self.answer(call, session, reply),
         }
+    }
+
+    /// Runs a script call or an `EXEC` on this node's replica. It is forwarded if it does not complete here.
+    #[inline(never)]
+    fn try_on_replica(&self, call: &Call<'_>, session: &mut Session, reply: &mut ReplyWriter) -> ReplicaRead {
+        self.engine.admit_script_arguments(call.args).map_err(|_| ForwardReason::Command)?;
+        session.routing.on_replica = true;
+        let outcome = match call.command.spec.run {
+            Run::Script(command) => self.try_script(command, call, session, reply),
+            _ => self.exec_on_replica(call, session, reply),
+        };
+        session.routing.on_replica = false;
+        let is_final = |it: &Result<_, ReplyError>| !it.as_ref().is_err_and(|it| it.not_run().is_some());
+        let outcome = outcome.filter(is_final).ok_or(ForwardReason::Command)?;
+        session.called = true;
+        session.client.note_command(call.command.id);
+        Ok(outcome.map(|done| Execution { on_replica: true, ..done }))
     }
 
     #[cold]

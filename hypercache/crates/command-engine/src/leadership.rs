@@ -140,12 +140,12 @@ impl Engine {
         caller: &Caller<'_>,
         locks: &mut Locks<'_>,
     ) -> bool {
-        if !caller.reads_replicas || !suits_replicas(call.command, caller.client) || store.is_frozen() {
+        // The keys of a leased script or transaction have passed `check_on_replica`.
+        let (is_leased, now) = (locks.pinned().is_some_and(|it| it.leased.is_some()), unix_millis());
+        if !is_leased && (!caller.reads_replicas || !suits_replicas(call.command, caller.client)) {
             return false;
         }
-        let now = unix_millis();
-        let answers = call.command.spec.keys.positions(call.args).all(|at| {
-            let bytes = &call.args[at];
+        let is_readable = |bytes: &[u8]| {
             let Some(place) = Place::of(&self.registry, store.index(), bytes) else { return false };
             let section = self.registry.section(store, place.shard);
             let is_here = (streams.leads(section.partition) || streams.has_local_replica(section.partition))
@@ -156,9 +156,10 @@ impl Engine {
                 entry.is_none_or(|entry| !shard.expired(entry, now) && !entry.part_expired(now))
             };
             is_here && locks.shard(place).is_some_and(is_settled)
-        });
+        };
+        let answers = is_leased || !store.is_frozen() && call.keys().all(is_readable);
         if answers {
-            catalogue::CLUSTER_REPLICA_READS.of(&[]).increment(1);
+            (!is_leased).then(|| catalogue::CLUSTER_REPLICA_READS.of(&[]).increment(1));
             let is_access = call.command.read_kind == ReadKind::Access && !caller.client.no_touch();
             for bytes in call.keys() {
                 let place = Place::within(store, bytes);
@@ -241,7 +242,7 @@ impl Engine {
             }
             *lacks_replicas.get_or_insert(false) |= is_short;
         }
-        lead.pinned = lacks_replicas.map(|lacks_replicas| Pinned { lacks_replicas });
+        lead.pinned = lacks_replicas.map(|lacks_replicas| Pinned { lacks_replicas, leased: None });
         Ok(())
     }
 }

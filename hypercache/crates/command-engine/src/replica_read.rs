@@ -3,15 +3,17 @@
 use std::num::NonZeroU64;
 use std::time::Instant;
 
-use hypercache_command::context::{Locks, Place};
+use hypercache_command::context::{Locks, Pinned, Place};
+use hypercache_command::error::NOT_LED;
 use hypercache_command::spec::ReadKind;
 use hypercache_command::{Call, Context, Execution, ReplyError};
 use hypercache_data::keyspace::compression::Damaged;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::key::HashedKey;
+use hypercache_data::keyspace::shard::Shard;
 use hypercache_resp::ReplyWriter;
 use hypercache_session::Session;
-use hypercache_store::streams::{EXPIRY_MARGIN, ForwardReason, Read, Streams};
+use hypercache_store::streams::{EXPIRY_MARGIN, ForwardReason, Partition, Read, Streams};
 use hypercache_store::{Registry, Store};
 use smallvec::SmallVec;
 
@@ -34,13 +36,12 @@ struct Key<'a> {
 #[inline]
 fn check_key(
     streams: &dyn Streams,
-    context: &Context<'_>,
+    (partition, shard): (Partition, Option<&Shard>),
     (bytes, place): (&[u8], Place),
     now: Instant,
 ) -> Result<(UnixMillis, bool), ForwardReason> {
-    let partition = context.registry().section(context.store(), place.shard).partition;
     let time = streams.read_time(partition, place.hash, now)?;
-    let shard = context.locked_shard(place.shard).ok_or(ForwardReason::NoLease)?;
+    let shard = shard.ok_or(ForwardReason::NoLease)?;
     let Some(entry) = shard.get(HashedKey { bytes, hash: place.hash }) else {
         // Expiry and eviction reach a replica as deletions, so only the leader knows the reason for this miss.
         return shard.departure(place.hash).map_or(Ok((time, false)), |_| Err(ForwardReason::Removed));
@@ -72,6 +73,48 @@ fn lock_keys<'a, 'k>(
 }
 
 impl Engine {
+    /// The selected store, if a replica of it can serve reads.
+    #[inline(always)]
+    fn readable_store(&self, session: &Session) -> Result<(&dyn Streams, &Store), ForwardReason> {
+        let store = self.registry.selected(session.selected());
+        let (streams, store) = self.registry.streams().zip(store).ok_or(ForwardReason::NoLease)?;
+        // A read extends a session, and only the link to a Redis primary knows what has expired there.
+        let needs_leader = store.keyspace().by_session() || self.registry.following.covers(store.index());
+        if needs_leader { Err(ForwardReason::Command) } else { Ok((streams, store)) }
+    }
+
+    /// Like `lock` and `pin`, for a script or a transaction that reads these keys from this node's replica.
+    pub fn lock_on_replica(&self, keys: &[&[u8]], session: &Session) -> Result<Locks<'_>, ReplyError> {
+        let (streams, store) = self.readable_store(session).map_err(|_| NOT_LED)?;
+        let first = Place::within(store, keys.first().unwrap_or(&&[][..]));
+        let partition = self.registry.section(store, first.shard).partition;
+        // Without a lease, the shards may be locked for a long time by a full sync.
+        let time = streams.read_time(partition, first.hash, Instant::now());
+        let leased = Some((partition, time.ok().filter(|_| !streams.leads(partition)).ok_or(NOT_LED)?));
+        let (_impatience, named) = (impatience(session), keys.iter().map(|key| (session.store, *key)));
+        let mut locks = Locks::of_keys(&self.registry, named).map_err(|_| NOT_LED)?;
+        locks.lead.get_or_insert_default().pinned = Some(Pinned { lacks_replicas: false, leased });
+        self.check_on_replica(keys.iter().copied(), session, &mut locks).map(|()| locks)
+    }
+
+    /// Checks that locked keys can be read now. They must be in the partition of `lock_on_replica`, so that the same lease
+    /// proves that the keys which were read earlier are still current.
+    pub fn check_on_replica<'k>(
+        &self,
+        mut keys: impl Iterator<Item = &'k [u8]>,
+        session: &Session,
+        locks: &mut Locks<'_>,
+    ) -> Result<(), ReplyError> {
+        let (streams, store) = self.readable_store(session).map_err(|_| NOT_LED)?;
+        let ((leased, _), now) = (locks.pinned().and_then(|it| it.leased).ok_or(NOT_LED)?, Instant::now());
+        let are_readable = keys.all(|key| {
+            let place = Place::within(store, key);
+            self.registry.section(store, place.shard).partition == leased
+                && check_key(streams, (leased, locks.shard(place).as_deref()), (key, place), now).is_ok()
+        });
+        (are_readable && locks.are_current(&self.registry) && !store.is_frozen()).then_some(()).ok_or(NOT_LED)
+    }
+
     /// Runs a command of the kind `Access` or `Inspection`, if all its keys can be read at one instant. This node may
     /// lead some of them.
     pub fn run_on_replica(
@@ -81,13 +124,8 @@ impl Engine {
         reply: &mut ReplyWriter,
     ) -> ReplicaRead {
         let (registry, epoch) = (&*self.registry, self.registry.epoch());
-        let (streams, store) =
-            registry.streams().zip(registry.selected(session.selected())).ok_or(ForwardReason::NoLease)?;
-        // A read extends a session, and only the link to a Redis primary knows what has expired there.
-        if store.keyspace().by_session()
-            || registry.following.covers(store.index())
-            || call.command.spec.uses_undeclared_keys(call.args)
-        {
+        let (streams, store) = self.readable_store(session)?;
+        if call.command.spec.uses_undeclared_keys(call.args) {
             return Err(ForwardReason::Command);
         }
         let mut context = Context::unlocked(session.stamp(), registry, store);
@@ -113,7 +151,8 @@ impl Engine {
         }
         let (now, mut time) = (Instant::now(), UnixMillis::MAX);
         for key in &mut *keys {
-            let (leader_time, is_found) = check_key(streams, &context, (key.bytes, key.place), now)?;
+            let shard = (partition(&key.place), context.locked_shard(key.place.shard));
+            let (leader_time, is_found) = check_key(streams, shard, (key.bytes, key.place), now)?;
             (time, key.is_found) = (time.min(leader_time), is_found);
         }
         let lock_wait_ns = self.note_lock_wait(context.locks());

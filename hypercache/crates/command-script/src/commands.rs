@@ -43,6 +43,10 @@ pub trait Stage: Host {
     fn time_slice(&self) -> Option<Duration>;
     /// Reports that the script must run on the script thread instead. It has had no visible effect so far.
     fn defer(&mut self);
+    /// At a replica, where `defer` forwards the script: whether it has called a command that only a leader can run.
+    fn needs_leader(&self) -> Option<bool> {
+        None
+    }
 }
 
 /// A node's scripts and functions.

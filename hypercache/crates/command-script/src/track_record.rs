@@ -9,6 +9,8 @@ use crate::usage::Meter;
 /// The number of consecutive short runs after which a script that writes, and may not terminate, counts as
 /// short.
 const RUNS_TO_PROVE: u8 = 100;
+/// The number of calls that a replica forwards after one has taken too long there.
+const FORWARDS_AFTER_LONG_RUN: u8 = 16;
 
 /// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub struct TrackRecord {
     /// The number of short runs that it must still complete on the script thread.
     owed: AtomicU8,
     writes: AtomicBool,
+    /// The number of calls that a replica must still forward, or `u8::MAX` for all.
+    forwards: AtomicU8,
     /// Created by its first run.
     pub meter: OnceLock<Arc<Meter>>,
 }
@@ -41,6 +45,17 @@ impl TrackRecord {
     /// deferred.
     pub fn is_proven(&self) -> bool {
         self.writes.load(Relaxed) && !self.runs_elsewhere()
+    }
+
+    /// Whether a replica must forward this call.
+    pub fn take_forward(&self) -> bool {
+        self.forwards.try_update(Relaxed, Relaxed, |left| (1..u8::MAX).contains(&left).then(|| left - 1))
+            != Err(0)
+    }
+
+    /// Records a run at a replica that has needed the leader or has taken long.
+    pub fn leave_replica(&self, needs_leader: bool) {
+        self.forwards.store(if needs_leader { u8::MAX } else { FORWARDS_AFTER_LONG_RUN }, Relaxed);
     }
 
     /// Records a run on any thread.
@@ -74,6 +89,15 @@ mod tests {
         (0..1000).for_each(|_| record.note(Ended::Short));
         record.note(Ended::Long);
         assert_eq!((owed(&record), record.is_proven()), (1, false));
+    }
+
+    #[test]
+    fn a_replica_tries_a_long_script_again_but_never_a_writer() {
+        for (needs_leader, forwards) in [(false, 16), (true, 1000)] {
+            let record = TrackRecord::default();
+            record.leave_replica(needs_leader);
+            assert_eq!((0..1000).filter(|_| record.take_forward()).count(), forwards);
+        }
     }
 
     #[test]

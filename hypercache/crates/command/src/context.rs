@@ -131,7 +131,10 @@ impl<'a> Context<'a> {
     pub fn with_locks(stamp: Stamp, registry: &'a Registry, store: &'a Store, locks: Locks<'a>) -> Self {
         let mut context = Self::unlocked(stamp, registry, store);
         context.locks = locks;
-        context.begin();
+        match context.locks.pinned().and_then(|pinned| pinned.leased) {
+            None => context.begin(),
+            Some((_, time)) => context.begin_at(time),
+        }
         context
     }
 

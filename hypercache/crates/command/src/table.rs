@@ -69,6 +69,12 @@ impl Command {
         args.len() <= self.arguments_of_one_key
     }
 
+    /// Whether a replica can serve it within a script or a transaction.
+    pub fn suits_lease(&self) -> bool {
+        matches!(self.read_kind, ReadKind::Access | ReadKind::Inspection)
+            && self.spec.undeclared_keys.is_none()
+    }
+
     /// Its first two arguments, if they are always its only keys in the selected store.
     #[inline]
     pub fn pair_of_keys<'a>(&self, args: Args<'a>) -> Option<[&'a [u8]; 2]> {

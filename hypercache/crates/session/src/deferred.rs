@@ -109,6 +109,8 @@ pub struct Remote {
     pub execution_ns: u64,
     /// The waits of the commands that were forwarded together. Only the first of them has these.
     pub waited: Waited,
+    /// The subscription to invalidations that their only leader has confirmed, or 0. Only the first of them has it.
+    pub subscription: u64,
     /// The commands of a transaction.
     pub nested: Vec<(OwnedArgs, Nested)>,
 }

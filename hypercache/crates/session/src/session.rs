@@ -176,7 +176,7 @@ impl Session {
             self.user.clone(),
             seed,
         );
-        session.link = self.link;
+        (session.link, session.routing.on_replica) = (self.link, self.routing.on_replica);
         session.select(self.selected());
         session.set_trace(self.reporting.trace.clone());
         session

@@ -63,6 +63,8 @@ pub struct ForwardedCommand {
     pub mark: usize,
     /// False if `CLIENT REPLY` suppresses the reply.
     pub wanted: bool,
+    /// Empty until `finish`.
+    pub reply: Result<Bytes, ReplyError>,
 }
 
 impl ForwardedCommand {
@@ -83,6 +85,7 @@ impl ForwardedCommand {
             remote: Remote::default(),
             mark: 0,
             wanted: true,
+            reply: Ok(Bytes::new()),
         }
     }
 
@@ -141,10 +144,9 @@ impl ForwardedCommand {
 
     /// Builds the reply. All parts must be answered.
     #[inline]
-    pub fn finish(mut self, protocol: Protocol) -> Delivered {
-        let reply = self.take_reply(protocol);
-        let Self { command, args, received, position, effects, remote, mark, wanted, .. } = self;
-        Delivered { command, args, received, position, effects, remote, place: (mark, wanted), reply }
+    pub fn finish(&mut self, protocol: Protocol) {
+        self.reply = self.take_reply(protocol);
+        (self.parts, self.pages) = (Vec::new(), None);
     }
 
     fn take_reply(&mut self, protocol: Protocol) -> Result<Bytes, ReplyError> {
@@ -370,22 +372,7 @@ impl ForwardedCommand {
             part.fail(error);
         }
     }
-}
 
-/// A forwarded command with its result.
-#[derive(Debug)]
-pub struct Delivered {
-    command: &'static Command,
-    args: OwnedArgs,
-    received: Instant,
-    position: u32,
-    effects: Effects,
-    remote: Remote,
-    place: (usize, bool),
-    pub reply: Result<Bytes, ReplyError>,
-}
-
-impl Delivered {
     pub fn call(&self) -> Call<'_> {
         Call {
             command: self.command,
@@ -393,11 +380,6 @@ impl Delivered {
             received: self.received,
             position: self.position,
         }
-    }
-
-    /// The offset of the command's reply in the batch's output, and whether the client wants the reply.
-    pub fn place(&self) -> (usize, bool) {
-        self.place
     }
 
     /// Passes the command's result and measurements to the executor that deferred the command.
@@ -410,10 +392,6 @@ impl Delivered {
             reply_bytes,
         };
         executor.completed(&self.call(), session, completion);
-    }
-
-    pub fn take_remote(&mut self) -> Remote {
-        std::mem::take(&mut self.remote)
     }
 
     pub fn result(&self) -> Result<Execution, ReplyError> {

@@ -16,8 +16,7 @@ use hypercache_session::parked::Parked;
 use hypercache_telemetry::operation::Operation;
 use hypercache_telemetry::{TraceContext, nanoseconds, operation};
 
-pub use crate::forward::command::Delivered;
-use crate::forward::command::ForwardedCommand;
+pub use crate::forward::command::ForwardedCommand;
 use crate::forward::failure::Failure;
 use crate::forward::protocol::{BatchHeader, Outcome};
 use crate::forward::report::{BatchReport, CommandReport, Rounds};
@@ -112,11 +111,6 @@ impl Outbox {
         self.commands.len() >= COMMANDS_MAX || self.bytes >= BYTES_MAX || self.head.leadership != 0
     }
 
-    /// Records whether a queued command is for this node's own keys.
-    pub fn note_own(&mut self, is_own: bool) {
-        self.has_own |= is_own;
-    }
-
     /// Whether a queued command has yet to run on this node.
     pub fn has_own(&self) -> bool {
         self.has_own
@@ -134,6 +128,8 @@ impl Outbox {
 
     #[inline]
     pub fn push(&mut self, forwarded: ForwardedCommand) {
+        let me = self.router.view.me();
+        self.has_own |= forwarded.parts.iter().any(|part| part.to == me && part.reply.is_none());
         self.bytes += forwarded.args.view().bytes();
         if forwarded.is_exec() {
             self.head.together = true;
@@ -170,7 +166,7 @@ impl Outbox {
 
     /// Like `deliver`, for a parked request. A recalled request is not sent again, and its remote session is ended. The
     /// leader's answer then says whether the request has run.
-    pub async fn deliver_for(mut self, parked: &Arc<Parked>) -> Vec<Delivered> {
+    pub async fn deliver_for(mut self, parked: &Arc<Parked>) -> Vec<ForwardedCommand> {
         self.parked = Some(Arc::clone(parked));
         let (router, session_id) = (Arc::clone(&self.router), self.head.session_id);
         let recall = async {
@@ -191,7 +187,7 @@ impl Outbox {
     }
 
     /// Sends the commands, with retries, and returns their results.
-    pub async fn deliver(mut self) -> Vec<Delivered> {
+    pub async fn deliver(mut self) -> Vec<ForwardedCommand> {
         let (began, mut rounds, mut failing_since) = (Instant::now(), Rounds::default(), None);
         let mut unsettled = self.commands.len();
         loop {
@@ -212,6 +208,7 @@ impl Outbox {
                 calls.push(self.router.ask(node, request));
                 sent.push((parts, running));
             }
+            let is_one_leader = sent.len() == 1;
             for ((parts, running), answer) in sent.into_iter().zip(join_all(calls).await) {
                 if let (Some(running), Ok(_)) = (running, &answer) {
                     running.succeed();
@@ -221,7 +218,11 @@ impl Outbox {
                 {
                     failing_since = None;
                 }
-                rounds.note(self.settle(&parts, answer));
+                let report = self.settle(&parts, answer);
+                // Another leader's reply could reveal a write that this leader has executed after its answer.
+                self.commands[0].remote.subscription =
+                    report.filter(|_| is_one_leader).map_or(0, |it| it.subscription);
+                rounds.note(report);
             }
             rounds.end(nanoseconds(round.elapsed()));
             if self.turn_pages() {
@@ -256,7 +257,8 @@ impl Outbox {
         for forwarded in self.commands.iter_mut().filter(|it| it.command.spec.combine.is_some()) {
             Box::pin(forwarded.combine(&self.router.registry, self.store, self.head.protocol)).await;
         }
-        self.commands.into_iter().map(|forwarded| forwarded.finish(self.head.protocol)).collect()
+        self.commands.iter_mut().for_each(|forwarded| forwarded.finish(self.head.protocol));
+        self.commands
     }
 
     /// Whether a parked request must not be sent again.
@@ -360,7 +362,10 @@ impl Outbox {
             }
         }
         let report = BatchReport::take(&mut answer.ok()?)?;
-        report.confirmed.into_iter().for_each(|confirmed| self.router.note_confirmed(confirmed));
+        report.confirmed.and_then(|it| self.router.replication().map(|streams| streams.note_confirmed(it)));
+        if report.ends_session && self.remote_session.is_some() {
+            self.router.remote_sessions.lose(self.head.session_id);
+        }
         Some(report)
     }
 

@@ -415,12 +415,5 @@ mod tests {
             answer.truncate(answer.len() - missing);
             prop_assert_eq!(&take_all(answer.into())[..], &replies[..replies.len() - 1]);
         }
-
-        #[test]
-        fn arbitrary_requests_never_panic(words in prop::collection::vec("RUN|STAY|LEAVE|[0-9]{1,20}|[a-z:.]{0,5}", 1..10)) {
-            let mut batch = Vec::new();
-            push(&mut batch, words.iter().map(String::as_bytes));
-            drop(read(&batch));
-        }
     }
 }

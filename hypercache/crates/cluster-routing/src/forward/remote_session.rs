@@ -62,7 +62,7 @@ impl RemoteSessions {
         }
     }
 
-    /// Gives up a remote session whose watched keys may have changed unnoticed. The other node lets it expire.
+    /// Forgets a remote session that has ended, or whose watched keys may have changed unnoticed. The latter expires.
     pub fn lose(&self, session_id: u64) {
         self.open.lock().remove(&session_id);
     }

@@ -101,8 +101,7 @@ impl CommandReport {
     }
 }
 
-/// The leader's waits for a whole batch, in nanoseconds, and the position that the leader had confirmed after the
-/// waits.
+/// The leader's waits for a whole batch, in nanoseconds, and its state after the waits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BatchReport {
     /// The wait for the leader's WAL.
@@ -113,6 +112,10 @@ pub struct BatchReport {
     pub blocked_ns: u64,
     /// The position of an unsharded store that has read leases.
     pub confirmed: Option<Confirmed>,
+    /// What `ForwardRequest::Track` would have answered, or 0.
+    pub subscription: u64,
+    /// The leader has ended the batch's remote session, which was complete.
+    pub ends_session: bool,
 }
 
 impl BatchReport {
@@ -121,27 +124,24 @@ impl BatchReport {
         let [generation, group, index] = self
             .confirmed
             .map_or([0; 3], |it| [it.generation.into(), it.partition.group.id().into(), it.index]);
-        write(
-            answer,
-            BATCH,
-            &[self.log_ns, self.replication_ns, self.blocked_ns, generation, group, index],
-            &[],
-        );
+        let Self { log_ns, replication_ns, blocked_ns, subscription, ends_session: ends, .. } = self;
+        let numbers =
+            [log_ns, replication_ns, blocked_ns, generation, group, index, subscription, ends.into()];
+        write(answer, BATCH, &numbers, &[]);
     }
 
     /// Takes a report from the front of an answer, if the leader sent one.
     pub fn take(answer: &mut Bytes) -> Option<Self> {
-        take(answer, BATCH, |body| Self {
-            log_ns: number(body),
-            replication_ns: number(body),
-            blocked_ns: number(body),
-            confirmed: Some(number(body) as u32).filter(|generation| *generation != 0).map(|generation| {
-                Confirmed {
-                    generation,
-                    partition: Partition { group: PlacementGroup::from_id(number(body) as u8), number: 0 },
-                    index: number(body),
-                }
-            }),
+        take(answer, BATCH, |body| {
+            let [log_ns, replication_ns, blocked_ns, generation, group, index, subscription, ends] =
+                std::array::from_fn(|_| number(body));
+            let partition = || Partition { group: PlacementGroup::from_id(group as u8), number: 0 };
+            let confirmed = (generation != 0).then(|| Confirmed {
+                generation: generation as u32,
+                partition: partition(),
+                index,
+            });
+            Self { log_ns, replication_ns, blocked_ns, confirmed, subscription, ends_session: ends != 0 }
         })
     }
 }
@@ -238,7 +238,7 @@ mod tests {
             let command = reports.then(|| CommandReport { execution_ns: long[0], effects, nested: nested.collect(), cause, not_run });
             let partition = Partition { group: PlacementGroup::from_id(short[1] as u8), number: 0 };
             let confirmed = (short[0] % 2 == 1).then_some(Confirmed { partition, generation: short[0], index: long[0] });
-            let batch = reports.then_some(BatchReport { log_ns: long[1], replication_ns: long[2], blocked_ns: long[3], confirmed });
+            let batch = reports.then_some(BatchReport { log_ns: long[1], replication_ns: long[2], blocked_ns: long[3], confirmed, subscription: long[0], ends_session: short[2] % 2 == 0 });
             let (outcome, mut answer) = (Outcome::Ran(Bytes::from("#t\r\n")), Vec::new());
             command.iter().for_each(|report| report.write(&mut answer));
             outcome.write(&mut answer);

@@ -120,7 +120,7 @@ pub(crate) fn park(
                 drop(blocked);
                 waited_for.answer_if(|| {
                     let mut delivered = delivered.into_iter().next()?;
-                    waited_for.remote.get_or_init(|| delivered.take_remote());
+                    waited_for.remote.get_or_init(|| std::mem::take(&mut delivered.remote));
                     let (result, took) = (delivered.result(), Duration::ZERO);
                     let has_run = |reply: &Bytes| reply.starts_with(b"*") && !reply.starts_with(b"*-");
                     if let Some((store, selected)) = selection.filter(|_| delivered.reply.as_ref().is_ok_and(has_run)) {

@@ -148,7 +148,8 @@ impl InboundConnection {
         {
             self.taken += bytes as u64;
             self.stream.skip(bytes);
-            self.answer(number, &Err(Refusal::new(Reason::NoMemory, refusal::NO_MEMORY)));
+            let refusal = Refusal::new(Reason::NoMemory, "the node has no memory to receive the request");
+            self.answer(number, &Err(refusal));
         }
         Ok(())
     }

@@ -103,6 +103,27 @@ impl Dispatch {
         Ok(runs_scripts)
     }
 
+    /// `EXEC` of reads. Returns none, and leaves the transaction open, unless this node's replica serves them all.
+    pub(super) fn exec_on_replica(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Option<Result<Execution, ReplyError>> {
+        let open = session.transaction.as_ref()?;
+        let calls = open.queued.iter().map(|it| Call { command: it.command, args: it.args.view(), ..*call });
+        let mut locks =
+            self.engine.lock_on_replica(&Vec::from_iter(calls.flat_map(|it| it.keys())), session).ok()?;
+        // The leader has workers for a transaction that may take long.
+        self.engine.begin_transaction_trial(call, open, session, &mut locks).ok().filter(Option::is_none)?;
+        let (transaction, mut done) = (session.transaction.take()?, Execution::default());
+        session.in_transaction = true;
+        let ran = self.run_queued((call, &transaction.queued), session, (&mut locks, None), &mut done, reply);
+        (session.in_transaction, session.transaction) = (false, Some(transaction));
+        self.engine.finish(locks, session);
+        ran.ok().map(|()| session.end_transaction()).map(|()| Ok(done))
+    }
+
     /// Runs the queued commands, and adds their results to `done`.
     ///
     /// Some refusals cannot be foreseen, such as that of a reply for which there is no memory. Redis would have run the
@@ -168,7 +189,8 @@ impl Dispatch {
             }
             has_acted |= !is_data || done.effects.changes > 0;
         }
-        Ok(())
+        // The leader may not refuse what this replica has refused.
+        refusal.filter(|_| session.routing.on_replica).inspect(|_| reply.truncate(start)).map_or(Ok(()), Err)
     }
 
     /// Runs a data command of a transaction. A write without `DENYOOM` is admitted only when it runs, so once the

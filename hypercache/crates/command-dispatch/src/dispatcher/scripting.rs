@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use hypercache_base::memory_policy::{EVICTING_RESERVATION, SCRIPT_EVICTION};
 use hypercache_cluster_routing::scripts;
 use hypercache_command::context::{Effects, Locks, Place, Places};
-use hypercache_command::error::NotRun;
+use hypercache_command::error::{Cause, NotRun};
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::names::with_own_name;
 use hypercache_command::spec::{Flags, Run, ScriptCommand};
@@ -63,7 +63,7 @@ impl Dispatch {
 
     /// Tries to run a script or function on this I/O thread. Returns none, without any effect, if another script is
     /// running or this script would take long.
-    fn try_script(
+    pub(super) fn try_script(
         &self,
         command: ScriptCommand,
         call: &Call<'_>,
@@ -208,9 +208,7 @@ impl Dispatch {
         self.engine.escalate_for_waiters(&written, &mut locks);
         (locks, outcome.map(|()| Execution { effects, flow, ..Execution::default() }))
     }
-}
 
-impl Dispatch {
     /// Compiles the scripts that a command names by digest, if this node has only their sources (`cluster_routing::scripts`).
     fn load_shared_scripts(&self, call: &Call<'_>, interpreters: &mut Interpreters) {
         let Some(router) = &self.node.router else { return };
@@ -243,7 +241,7 @@ struct ScriptHost<'a, 's, 'c> {
     unchecked: WriteSize,
     time_slice: Option<Duration>,
     flow: Flow,
-    /// The script has called a command that is not read-only, so it cannot run a second time.
+    /// The script has called a command that is not read-only, so it cannot run a second time, or at a replica.
     has_acted: bool,
     /// The refusal of a command that has aborted the script before it had any effect.
     not_run: Option<ReplyError>,
@@ -252,6 +250,10 @@ struct ScriptHost<'a, 's, 'c> {
 impl Stage for ScriptHost<'_, '_, '_> {
     fn begin(&mut self, rules: Rules, keys: Args<'_>) -> Outcome {
         let engine = &self.dispatch.engine;
+        if self.session.routing.on_replica {
+            self.locks = Some(engine.lock_on_replica(&Vec::from_iter(keys.iter()), self.session)?);
+            return Ok(());
+        }
         let (eviction_effects, full) = engine.evict_for_script(&self.call, self.session);
         if let Some(eviction_effects) = eviction_effects {
             self.effects.add(eviction_effects);
@@ -298,6 +300,10 @@ impl Stage for ScriptHost<'_, '_, '_> {
     fn defer(&mut self) {
         self.flow = Flow::Hold;
     }
+
+    fn needs_leader(&self) -> Option<bool> {
+        self.session.routing.on_replica.then_some(self.has_acted)
+    }
 }
 
 impl Host for ScriptHost<'_, '_, '_> {
@@ -307,7 +313,14 @@ impl Host for ScriptHost<'_, '_, '_> {
         let own = self.dispatch.node.authenticator.select_home(command, args, self.session);
         let own = if own.is_some() || names.is_default() { own } else { with_own_name(command, args) };
         let inner = Call { command, args: own.as_ref().map_or(args, |own| own.view()), ..self.call };
-        let began = Stopwatch::start();
+        let (began, running) = (Stopwatch::start(), &self.dispatch.node.scripting.running);
+        let on_replica = self.session.routing.on_replica;
+        // Replication waits for the locks of a script at a replica, so its time is checked before each command too.
+        if on_replica && (!command.suits_lease() || running.poll().is_err()) {
+            self.has_acted |= !command.suits_lease();
+            running.defer();
+            return Err(Fault::PutOff);
+        }
         if let Err(refusal) = self.check(&inner) {
             let error = ReplyError::relayed("ERR", refusal.clone());
             if !matches!(command.spec.run, Run::Unknown | Run::Container) {
@@ -315,7 +328,6 @@ impl Host for ScriptHost<'_, '_, '_> {
             }
             return Err(Fault::Reply(refusal.into_bytes()));
         }
-        let running = &self.dispatch.node.scripting.running;
         if !command.spec.flags.has(Flags::READONLY) && !self.may_act_here() {
             running.defer();
             return Err(Fault::PutOff);
@@ -330,11 +342,11 @@ impl Host for ScriptHost<'_, '_, '_> {
             }),
         });
         if let Err(refusal) = &outcome
-            && refusal.not_run() == Some(NotRun::LeaderChanging)
+            && (refusal.not_run() == Some(NotRun::LeaderChanging) || on_replica && refusal.is(Cause::Server))
             && !self.has_acted
             && !self.session.in_transaction
         {
-            self.not_run = Some(refusal.clone());
+            self.not_run = Some(if on_replica { error::NOT_LED } else { refusal.clone() });
             running.defer();
             return Err(Fault::PutOff);
         }
@@ -399,7 +411,8 @@ impl<'a> ScriptHost<'a, '_, '_> {
                 None => denied.reply(&user, call).to_string(),
             });
         }
-        if let Some(router) = &self.dispatch.node.router {
+        if let Some(router) = self.dispatch.node.router.as_ref().filter(|_| !self.session.routing.on_replica)
+        {
             router
                 .admit_from_script(call, self.session.store, self.home)
                 .map_err(|error| error.to_string())?;
@@ -506,7 +519,11 @@ impl<'a> ScriptHost<'a, '_, '_> {
             locks.hashes[0] = places.first().and_then(|place| NonZeroU64::new(place.hash));
         }
         // A script that declares no keys takes its first locks here.
-        let pinned = if locks.are_whole() { Ok(()) } else { engine.pin(self.session.store, &mut locks) };
+        let pinned = match locks.pinned().and_then(|pinned| pinned.leased) {
+            Some(_) => engine.check_on_replica(call.keys(), self.session, &mut locks),
+            None if locks.are_whole() => Ok(()),
+            None => engine.pin(self.session.store, &mut locks),
+        };
         if self.effects.changes > 0 {
             locks.use_headroom_of(registry.get(self.session.store));
         }

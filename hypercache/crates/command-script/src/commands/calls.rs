@@ -119,7 +119,13 @@ impl Scripting {
         body: impl FnOnce(&mut dyn Stage) -> Outcome,
     ) -> Outcome {
         let time_slice = stage.time_slice();
-        if time_slice.is_some() && called.record.runs_elsewhere() {
+        let declares_writes =
+            !called.rules.read_only && (called.rules.allow_oom || called.rules.refused_when_full);
+        let runs_elsewhere = match stage.needs_leader() {
+            Some(_) => declares_writes || called.record.take_forward(),
+            None => time_slice.is_some() && called.record.runs_elsewhere(),
+        };
+        if runs_elsewhere {
             stage.defer();
             return Ok(());
         }
@@ -134,11 +140,12 @@ impl Scripting {
         }
         let amounts = [has_ended.into(), nanoseconds(took), (has_ended && outcome.is_err()).into()];
         self.usage.add(&called.record.meter, called.name, amounts);
-        called.record.note(match (is_long, !has_ended) {
-            (true, _) => Ended::Long,
-            (false, true) => Ended::BeforeWriting,
-            (false, false) => Ended::Short,
-        });
+        match stage.needs_leader() {
+            Some(needs_leader) if needs_leader || is_long => called.record.leave_replica(needs_leader),
+            Some(_) => {}
+            None if is_long => called.record.note(Ended::Long),
+            None => called.record.note(if has_ended { Ended::Short } else { Ended::BeforeWriting }),
+        }
         outcome
     }
 

@@ -1,6 +1,8 @@
 //! What a command knows about leadership. It is decided when the locks are taken, and a handler can only read it.
 
+use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_store::leadership::Leadership;
+use hypercache_store::streams::Partition;
 use hypercache_store::{Registry, Store};
 
 use crate::context::Locks;
@@ -20,6 +22,8 @@ pub struct Lead {
 pub struct Pinned {
     /// Whether a partition of the transaction or script had too few in-sync replicas.
     pub lacks_replicas: bool,
+    /// If it runs at a replica: the one partition that it reads under a read lease, and that leader's time.
+    pub leased: Option<(Partition, UnixMillis)>,
 }
 
 impl Locks<'_> {

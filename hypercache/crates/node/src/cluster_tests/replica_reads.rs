@@ -12,6 +12,14 @@ fn without_notifications(config: &mut Config) {
     config.cache.keyspace_events.clear();
 }
 
+/// Ways to read `key`.
+const READS: [&str; 4] = [
+    "GET key",
+    "MULTI; GET key; EXEC",
+    "EVAL return(redis.call('GET',KEYS[1])) 1 key",
+    "EVAL_RO redis.call('GET','other')return(redis.call('GET','key')) 0",
+];
+
 /// The reply to a read, unless the node forwards it.
 async fn try_read_locally(group: &Group, node: u32, read: &str) -> Option<String> {
     let is_read = |request: &Request| {
@@ -20,7 +28,7 @@ async fn try_read_locally(group: &Group, node: u32, read: &str) -> Option<String
     let forwarded = group.network.hold_requests(Route::new(node, None, Kind::Forward).matching(is_read));
     let mut client = group.connect(node).await;
     tokio::select! {
-        reply = client.call(read) => Some(reply),
+        mut replies = client.pipeline(read) => replies.pop().map(|reply| reply.replace("*1 ", "")),
         () = forwarded.reached() => None,
     }
 }
@@ -35,12 +43,18 @@ async fn read_locally(group: &Group, node: u32, read: &str) -> String {
     }
 }
 
+async fn assert_forwarded(group: &Group, node: u32) {
+    for read in READS {
+        assert_eq!(try_read_locally(group, node, read).await, None, "{read}");
+    }
+}
+
 /// Both replicas have served `key`, whose value is `old`. Returns a client of the leader.
 async fn serve_old_value(group: &Group) -> Connection {
     let mut writer = group.connect(0).await;
     assert_eq!(writer.call("SET key old").await, "+OK");
-    for node in [1, 2] {
-        assert_eq!(read_locally(group, node, "GET key").await, "$3 old");
+    for (node, read) in READS.into_iter().flat_map(|read| [(1, read), (2, read)]) {
+        assert_eq!(read_locally(group, node, read).await, "$3 old");
     }
     writer
 }
@@ -76,9 +90,9 @@ async fn a_replica_that_is_cut_off_serves_no_stale_read() {
         time == Err(ForwardReason::Uncommitted)
     })
     .await;
-    assert_eq!(try_read_locally(&group, 1, "GET key").await, None);
+    assert_forwarded(&group, 1).await;
     let _cut = acknowledge_without_replica(&group, &mut writer).await;
-    assert_eq!(try_read_locally(&group, 2, "GET key").await, None);
+    assert_forwarded(&group, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -121,7 +135,7 @@ async fn a_subscriber_reads_the_write_that_it_was_told_about() {
     writer.write("MULTI; SET key new; PUBLISH changes key; EXEC").await;
     assert_eq!(subscriber.read().await, "*3 $7 message $7 changes $3 key");
     assert!(!group.has_value(1, b"new"));
-    assert_eq!(try_read_locally(&group, 1, "GET key").await, None);
+    assert_forwarded(&group, 1).await;
     drop(cut);
     assert_eq!(group.connect(1).await.call("GET key").await, "$3 new");
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use hypercache_cluster_routing::Outbox;
-use hypercache_cluster_routing::forward::outbox::Delivered;
+use hypercache_cluster_routing::forward::outbox::ForwardedCommand;
 use hypercache_cluster_routing::routed::closes_connection;
 use hypercache_resp::ReplyWriter;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -19,7 +19,7 @@ use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED};
 pub(super) struct Gathering {
     /// The local replies.
     written: Vec<u8>,
-    answers: Pin<Box<dyn Future<Output = Vec<Delivered>> + Send>>,
+    answers: Pin<Box<dyn Future<Output = Vec<ForwardedCommand>> + Send>>,
     commands: u32,
     /// What the connection does afterwards.
     after: Progress,
@@ -50,9 +50,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut delivered = gathering.answers.as_mut().await;
         let Some(mut gathering) = self.gathering.take() else { return Progress::Run };
         delivered.iter().for_each(|one| one.measure(&*self.shared.executor, &mut self.session));
+        if let (Some(batch), Some(first)) = (&mut self.caching, delivered.first()) {
+            batch.confirmed = first.remote.subscription;
+        }
         // The replies are ready now, and not when the last local command ended.
         self.session.timer.restart();
-        let closes = |one: &Delivered| {
+        let closes = |one: &ForwardedCommand| {
             one.reply
                 .as_ref()
                 .is_err_and(|error| closes_connection(error, &self.session, &self.shared.node.registry))
@@ -62,7 +65,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 self.session.defer().fail_from(delivered[at].call().position, error);
             }
             // The replies before it are still sent.
-            gathering.written.truncate(delivered[at].place().0);
+            gathering.written.truncate(delivered[at].mark);
             gathering.after = Progress::End(EndReason::NotReplicated);
             delivered.truncate(at);
         }
@@ -76,22 +79,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         gathering.after
     }
 
-    fn put_in_order(&mut self, gathering: &Gathering, delivered: &[Delivered]) {
+    fn put_in_order(&mut self, gathering: &Gathering, delivered: &[ForwardedCommand]) {
         let buffers = Rc::clone(&self.buffers);
         let reply = &mut *buffers.reply.borrow_mut();
         reply.clear(REPLY_BYTES_RETAINED);
         reply.set_protocol(self.session.protocol());
         let (mut from, mut last) = (0, self.session.client.last_command());
         for one in delivered {
-            let (place, wanted) = one.place();
-            reply.raw(&gathering.written[from..place]);
-            from = place;
+            reply.raw(&gathering.written[from..one.mark]);
+            from = one.mark;
             let (call, mark) = (one.call(), reply.len());
             match &one.reply {
                 Ok(written) => reply.raw(written),
                 Err(error) => reply.error(error.prefix, &error.text),
             }
-            if !wanted {
+            if !one.wanted {
                 reply.truncate(mark);
             }
             last = call.command.id;

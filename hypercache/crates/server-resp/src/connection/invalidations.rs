@@ -15,6 +15,8 @@ use crate::connection::Connection;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CachingBatch {
     is_cacheable: bool,
+    /// `Remote::subscription` of the commands that have just been answered.
+    pub(super) confirmed: u64,
 }
 
 impl CachingBatch {
@@ -24,7 +26,7 @@ impl CachingBatch {
     pub(super) fn begin(session: &Session, reply: &mut ReplyWriter) -> Option<Self> {
         (session.protocol() == Protocol::Resp3 || session.has_subscribed()).then(|| {
             reply.messages(&session.client.mailbox.take());
-            Self { is_cacheable: false }
+            Self { is_cacheable: false, confirmed: 0 }
         })
     }
 
@@ -44,11 +46,12 @@ impl CachingBatch {
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Puts the invalidations for all writes so far before the replies, of which none has been sent.
     pub(super) async fn put_invalidations_first(&mut self, client: &Client) {
+        let confirmed = self.caching.as_mut().map_or(0, |batch| std::mem::take(&mut batch.confirmed));
         // A parked command's reply is still to come.
         let batch = if self.session.waiting().is_some() { self.caching } else { self.caching.take() };
         let Some(batch) = batch.filter(|_| !self.unsent.is_empty()) else { return };
         if let Some(router) = &self.shared.node.router {
-            router.await_invalidations(client).await;
+            router.await_invalidations(client, confirmed).await;
         }
         let first = client.mailbox.take_before(batch.is_cacheable);
         if !first.is_empty() {

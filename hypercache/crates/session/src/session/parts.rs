@@ -29,6 +29,8 @@ pub struct Routing {
     pub runs_part: bool,
     /// The client has sent `READONLY`, so this node may serve its reads from a replica.
     pub reads_replicas: bool,
+    /// The current script or transaction is being tried on this node's replica.
+    pub on_replica: bool,
     /// The client has read from a replica, and the leader may not have counted that access yet.
     pub has_unreported_reads: bool,
     /// The last time that a batch found this node to be the leader of an unsharded store, and that store.

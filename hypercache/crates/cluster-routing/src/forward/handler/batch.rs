@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hypercache_cluster::NodeId;
-use hypercache_cluster::refusal::{NO_STORE, Reason, Refusal};
+use hypercache_cluster::refusal::{Reason, Refusal};
 use hypercache_command::context::ahead;
 use hypercache_command::error::{Cause, NO_LONGER_LED, NotRun};
 use hypercache_command::families::database::unused_databases;
@@ -76,10 +76,10 @@ impl ForwardHandler {
         let has_store = || registry.find_by_name(&head.store).is_some();
         catch_up(|| has_store() || database::number_in(&head.store).is_none()).await;
         let (received, map) = (Instant::now(), Arc::clone(&self.router.view.map()));
-        let may_serve = self.router.view.may_serve_at(received);
-        let limits = self.limits(head, body);
+        let (may_serve, limits) = (self.router.view.may_serve_at(received), self.limits(head, body));
         // A node that is still starting may not have loaded the store yet.
-        let missing = || if may_serve { Refusal::new(Reason::NoStore, NO_STORE) } else { not_serving() };
+        let dropped = || Refusal::new(Reason::NoStore, "the store has been dropped");
+        let missing = || if may_serve { dropped() } else { not_serving() };
         let store = registry.find_by_name(&head.store).ok_or_else(missing)?.selected();
         let ownership = Ownership { planner: self.router.planner(&map), may_serve };
         // Why the rest of the batch does not run.
@@ -129,7 +129,10 @@ impl ForwardHandler {
             }
             // All commands on an unsharded store keep their order, with or without keys.
             skipped = skipped.or(not_run.filter(|_| ownership.planner.unsharded(store.index).is_some()));
-            answer.command.not_run = not_run;
+            // A blocking command has a remote session of its own, and `EXEC` ends the watches.
+            let is_last = command.spec.flags.has(Flags::BLOCKING)
+                || matches!(command.spec.run, Run::Session(SessionCommand::Exec));
+            (answer.command.not_run, answer.batch.ends_session) = (not_run, is_last && not_run.is_none());
             answer.push(&not_run.map_or(Outcome::Ran(reply.bytes()), |_| Outcome::Elsewhere(map.version)));
             position += 1;
         }
@@ -138,8 +141,9 @@ impl ForwardHandler {
             self.end_batch((from, head.session_id), session, position, &mut answer).await?;
         }
         // As on one node, the notifications and invalidations that a command causes are posted before its client has the reply.
-        if has_relayed {
+        if has_relayed || head.tracks {
             self.relay.delivered_to(from).await;
+            answer.batch.subscription = self.relay.subscription_of(from).unwrap_or(0);
         }
         Ok(answer.finish().await)
     }
@@ -198,7 +202,7 @@ impl ForwardHandler {
             answer.batch.confirmed = replication.confirmed_for_readers(Partition { group, number: 0 });
         }
         if key.1 != 0 {
-            self.hosted.put_back(key, session);
+            if answer.batch.ends_session { self.hosted.end(key) } else { self.hosted.put_back(key, session) }
         }
         Ok(())
     }
