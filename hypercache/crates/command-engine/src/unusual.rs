@@ -102,6 +102,6 @@ pub(super) fn signature_in(context: &Context<'_>, call: &Call<'_>) -> Option<Sig
     let is_known = call.command.has_one_key(call.args);
     Signature::of(call, context.store(), |key| {
         let entry = if is_known { context.seen(key) } else { context.stored(key) };
-        entry.map_or(0, |entry| entry.unpacked_bytes())
+        entry.map_or(0, |entry| entry.plain_bytes())
     })
 }
