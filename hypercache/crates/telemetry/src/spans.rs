@@ -11,7 +11,7 @@ use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks};
 pub(super) use phases::Pipeline;
 
-use crate::commands::CommandRecord;
+use crate::commands::{CommandRecord, Keep, Peer};
 use crate::context::TraceContext;
 use crate::duration::nanoseconds;
 use crate::http::{HttpRecord, new_span_id, new_trace_id};
@@ -81,11 +81,9 @@ pub(super) struct SpanBuilder {
 pub(super) struct Shape<'a> {
     ids: Ids,
     parent: Option<&'a TraceContext>,
-    reason: Reason,
-    ratio: f64,
-    started: SystemTime,
-    ended: SystemTime,
-    error: Option<String>,
+    keep: Keep,
+    /// The start and the end.
+    interval: (SystemTime, SystemTime),
 }
 
 impl SpanBuilder {
@@ -94,25 +92,16 @@ impl SpanBuilder {
         &self,
         record: &CommandRecord,
         (ids, parent): (Ids, Option<&TraceContext>),
-        names: (&str, &str),
-        error_message: Option<&str>,
+        (command, store): (&str, &str),
     ) -> SpanData {
-        let (command, store) = names;
-        let (started, ended) = record.interval();
-        let shape = Shape {
-            ids,
-            parent,
-            reason: record.keep.reason,
-            ratio: record.keep.span_ratio.unwrap_or(1.0),
-            started,
-            ended,
-            error: record.error.as_ref().map(|_| error_message.unwrap_or_default().to_owned()),
-        };
+        let shape = Shape { ids, parent, keep: record.keep, interval: record.interval() };
         // A command inside an HTTP request or a pipeline is internal work, not an incoming call.
         let is_inside = parent.is_some_and(|parent| !parent.remote);
         let kind = if is_inside { SpanKind::Internal } else { SpanKind::Server };
         let name = if record.for_peer { "cluster.execute" } else { command };
         let mut span = self.span(name.to_owned(), kind, &shape);
+        span.status =
+            record.error.as_ref().map_or(Status::Unset, |error| Status::error(error.message.to_string()));
         describe_command(&mut span.attributes, record, command, store);
         span.attributes
             .extend(record.key.field().map(|(name, value)| KeyValue::new(name, value.into_owned())));
@@ -126,15 +115,8 @@ impl SpanBuilder {
     /// The span of an HTTP request.
     pub(super) fn http(&self, record: &HttpRecord) -> SpanData {
         let ids = Ids { trace_id: record.context.trace_id, span_id: record.context.span_id };
-        let shape = Shape {
-            ids,
-            parent: record.parent.as_ref(),
-            reason: record.keep.reason,
-            ratio: record.keep.span_ratio.unwrap_or(1.0),
-            started: record.started,
-            ended: record.started + record.took,
-            error: (record.status >= 500).then(String::new),
-        };
+        let interval = (record.started, record.started + record.took);
+        let shape = Shape { ids, parent: record.parent.as_ref(), keep: record.keep, interval };
         let name = format!("{} {}", record.method, record.route);
         let mut span = self.span(name, SpanKind::Server, &shape);
         span.attributes.extend([
@@ -149,6 +131,7 @@ impl SpanBuilder {
                 .extend([KeyValue::new("url.scheme", *scheme), KeyValue::new("url.path", path.clone())]);
         }
         if record.status >= 500 {
+            span.status = Status::error("");
             span.attributes.push(KeyValue::new("error.type", record.status.to_string()));
         }
         span.attributes.push(KeyValue::new("client.address", record.client.ip().to_string()));
@@ -158,23 +141,18 @@ impl SpanBuilder {
 
     /// The span of a successful operation, in the form that `Operation` produces.
     pub(super) fn operation(&self, name: &str, ended: SystemTime, took: Duration) -> SpanData {
-        let shape = Shape {
-            ids: Ids::choose(None, 1.0),
-            parent: None,
-            reason: Reason::Operation,
-            ratio: 1.0,
-            started: before(ended, nanoseconds(took)),
-            ended,
-            error: None,
-        };
+        let keep = Keep { reason: Reason::Operation, span_ratio: Some(1.0), line_ratio: None };
+        let interval = (before(ended, nanoseconds(took)), ended);
+        let shape = Shape { ids: Ids::choose(None, 1.0), parent: None, keep, interval };
         let mut span = self.span(name.to_owned(), SpanKind::Internal, &shape);
         span.attributes.push(KeyValue::new("hypercache.outcome", "ok"));
         span
     }
 
     pub(super) fn span(&self, name: String, kind: SpanKind, shape: &Shape<'_>) -> SpanData {
+        let (ratio, reason) = (shape.keep.span_ratio.unwrap_or(1.0), shape.keep.reason);
         let sampled_parent = shape.parent.filter(|parent| parent.sampled);
-        let state = sampled_parent.map_or_else(|| root_state(shape.ratio), TraceContext::trace_state);
+        let state = sampled_parent.map_or_else(|| root_state(ratio), TraceContext::trace_state);
         let mut links = SpanLinks::default();
         // A child of an unsampled span would be an orphan, so start a new trace with a link to the caller.
         let unsampled = shape.parent.filter(|parent| !parent.sampled);
@@ -191,13 +169,13 @@ impl SpanBuilder {
             parent_span_is_remote: sampled_parent.is_some_and(|parent| parent.remote),
             span_kind: kind,
             name: name.into(),
-            start_time: shape.started,
-            end_time: shape.ended,
-            attributes: vec![KeyValue::new(RATIO, shape.ratio), KeyValue::new(REASON, shape.reason.label())],
+            start_time: shape.interval.0,
+            end_time: shape.interval.1,
+            attributes: vec![KeyValue::new(RATIO, ratio), KeyValue::new(REASON, reason.label())],
             dropped_attributes_count: 0,
             events: SpanEvents::default(),
             links,
-            status: shape.error.clone().map_or(Status::Unset, Status::error),
+            status: Status::Unset,
             instrumentation_scope: self.scope.clone(),
         }
     }
@@ -213,16 +191,12 @@ fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, comm
     // Queries count commands by `db.operation.name`, so only the receiving node sets it.
     let operation = if record.for_peer { "hypercache.forwarded_command" } else { "db.operation.name" };
     attributes.reserve(COMMAND_ATTRIBUTES);
+    attributes.extend(describe_peer(peer));
     attributes.extend([
-        KeyValue::new("db.system.name", "redis"),
         KeyValue::new(operation, command.to_owned()),
         KeyValue::new("db.namespace", store.to_owned()),
         KeyValue::new("hypercache.store", store.to_owned()),
-        KeyValue::new("client.address", peer.address.ip().to_string()),
-        KeyValue::new("client.port", i64::from(peer.address.port())),
         KeyValue::new("network.transport", peer.transport()),
-        KeyValue::new("network.protocol.name", peer.proto.label()),
-        KeyValue::new("network.protocol.version", peer.proto.version()),
         KeyValue::new("hypercache.client.id", signed(peer.id)),
         KeyValue::new("hypercache.queue_ns", signed(record.queue_ns)),
         KeyValue::new("hypercache.execute_ns", signed(record.execution_ns)),
@@ -260,6 +234,16 @@ fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, comm
         attributes.push(KeyValue::new("hypercache.fault", error.fault.label()));
         attributes.push(KeyValue::new("db.response.status_code", error.kind.to_string()));
     }
+}
+
+fn describe_peer(peer: &Peer) -> [KeyValue; 5] {
+    [
+        KeyValue::new("db.system.name", "redis"),
+        KeyValue::new("client.address", peer.address.ip().to_string()),
+        KeyValue::new("client.port", i64::from(peer.address.port())),
+        KeyValue::new("network.protocol.name", peer.proto.label()),
+        KeyValue::new("network.protocol.version", peer.proto.version()),
+    ]
 }
 
 fn signed(value: u64) -> i64 {

@@ -139,8 +139,7 @@ impl Worker {
         if let (Some(ids), Some(spans)) = (ids, &self.shared.spans) {
             let store = self.shared.meters.store_name(record.store);
             let command = self.shared.meters.command_name(record.command);
-            let error = record.error.as_ref().map(|error| &*error.message);
-            let span = self.shared.builder.command(record, (ids, parent), (command, &store), error);
+            let span = self.shared.builder.command(record, (ids, parent), (command, &store));
             // After a sleep the CPU caches are cold, so each part takes as long as a whole step should.
             yielder.step();
             spans.push(span, record.keep.reason);

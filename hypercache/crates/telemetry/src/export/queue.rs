@@ -6,7 +6,6 @@ use std::time::Instant;
 use hypercache_config as config;
 use hypercache_config::otlp::Signal;
 use hypercache_system::background;
-use hypercache_system::background::Yielder;
 use hypercache_tls::client::Credentials;
 use opentelemetry::trace::Status;
 use opentelemetry::{InstrumentationScope, Value};
@@ -202,11 +201,7 @@ impl Task {
     }
 
     fn next_batch(&self, receiver: &mut mpsc::Receiver<Outgoing>) -> Vec<Outgoing> {
-        let mut yielder = Yielder::begin();
-        std::iter::from_fn(|| receiver.try_recv().ok())
-            .inspect(|_| yielder.step())
-            .take(self.settings.batch.max(1))
-            .collect()
+        std::iter::from_fn(|| receiver.try_recv().ok()).take(self.settings.batch.max(1)).collect()
     }
 
     async fn export_one(&mut self, batch: Vec<Outgoing>) {

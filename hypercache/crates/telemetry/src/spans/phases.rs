@@ -8,8 +8,7 @@ use opentelemetry_sdk::trace::SpanData;
 
 use crate::commands::{Batch, CommandRecord, Keep};
 use crate::context::TraceContext;
-use crate::own::Reason;
-use crate::spans::{Ids, Shape, SpanBuilder, before, root_state};
+use crate::spans::{Ids, Shape, SpanBuilder, before, describe_peer, root_state};
 use crate::waited::Waited;
 
 /// Shorter phases get no span of their own.
@@ -19,8 +18,7 @@ const PHASE_NS_MIN: u64 = 10_000;
 pub(crate) struct Pipeline {
     ids: Ids,
     parent: Option<TraceContext>,
-    reason: Reason,
-    ratio: f64,
+    keep: Keep,
     /// The parent context for the pipeline's commands.
     context: TraceContext,
 }
@@ -42,14 +40,8 @@ impl Pipeline {
             Some(parent) => parent.state.clone(),
             None => Some(root_state(ratio).header().into()),
         };
-        let context = ids.context(state);
-        Some(Self {
-            ids,
-            parent: first.parent.as_deref().cloned(),
-            reason: first.keep.reason,
-            ratio,
-            context,
-        })
+        let keep = Keep { span_ratio: Some(ratio), ..first.keep };
+        Some(Self { ids, parent: first.parent.as_deref().cloned(), keep, context: ids.context(state) })
     }
 
     /// The parent of a command's span. A command joins the pipeline's trace only if the client gave it the same context:
@@ -67,26 +59,12 @@ impl Pipeline {
 impl SpanBuilder {
     pub(crate) fn pipeline(&self, pipeline: &Pipeline, batch: &Batch) -> Option<SpanData> {
         let first = batch.commands.first()?;
-        let (started, ended) = interval(batch);
-        let shape = Shape {
-            ids: pipeline.ids,
-            parent: pipeline.parent.as_ref(),
-            reason: pipeline.reason,
-            ratio: pipeline.ratio,
-            started,
-            ended,
-            error: None,
-        };
+        let Pipeline { ids, keep, .. } = *pipeline;
+        let shape = Shape { ids, parent: pipeline.parent.as_ref(), keep, interval: interval(batch) };
         let mut span = self.span("PIPELINE".to_owned(), SpanKind::Server, &shape);
-        span.attributes.extend([
-            KeyValue::new("db.system.name", "redis"),
-            KeyValue::new("db.operation.name", "PIPELINE"),
-            KeyValue::new("db.operation.batch.size", i64::from(first.batch_size)),
-            KeyValue::new("client.address", first.peer.address.ip().to_string()),
-            KeyValue::new("client.port", i64::from(first.peer.address.port())),
-            KeyValue::new("network.protocol.name", first.peer.proto.label()),
-            KeyValue::new("network.protocol.version", first.peer.proto.version()),
-        ]);
+        span.attributes.extend(describe_peer(&first.peer));
+        span.attributes.push(KeyValue::new("db.operation.name", "PIPELINE"));
+        span.attributes.push(KeyValue::new("db.operation.batch.size", i64::from(first.batch_size)));
         Some(span)
     }
 
@@ -127,15 +105,9 @@ impl SpanBuilder {
     ) -> Vec<SpanData> {
         let parent = above.context(None);
         let span = |(name, started, took): Phase| {
-            let shape = Shape {
-                ids: Ids::choose(Some(&parent), 1.0),
-                parent: Some(&parent),
-                reason: keep.reason,
-                ratio: keep.span_ratio.unwrap_or(1.0),
-                started: started.max(first).min(last),
-                ended: (started + Duration::from_nanos(took)).max(first).min(last),
-                error: None,
-            };
+            let clip = |time: SystemTime| time.max(first).min(last);
+            let interval = (clip(started), clip(started + Duration::from_nanos(took)));
+            let shape = Shape { ids: Ids::choose(Some(&parent), 1.0), parent: Some(&parent), keep, interval };
             self.span(name.to_owned(), SpanKind::Internal, &shape)
         };
         phases.filter(|(_, _, took)| *took >= PHASE_NS_MIN).map(span).collect()
