@@ -84,7 +84,9 @@ impl Signature {
         let own = Self(magnitude(queued.len()) as u64);
         let suspects = queued.iter().filter(|it| it.command.may_be_long(it.args.view()));
         let calls = suspects.map(|it| Call { command: it.command, args: it.args.view(), ..*exec });
-        let signatures = calls.filter_map(|call| Self::of(&call, store, |key| locks.value_bytes(store, key)));
+        let signatures = calls.filter_map(|call| {
+            Self::of(&call, store, |key| locks.value_bytes(store, key, |it| it.plain_bytes()))
+        });
         let large = (ITEM_BYTES * queued.len() >= LARGE_BYTES).then_some(own);
         signatures.fold(large, |all, one| Some(all.unwrap_or(own).and(one.0)))
     }

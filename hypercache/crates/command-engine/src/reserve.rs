@@ -261,7 +261,7 @@ impl Engine {
         else {
             return Ok(());
         };
-        let bytes = call.keys().map(|key| locks.value_bytes(store, key)).sum();
+        let bytes = call.keys().map(|key| locks.value_bytes(store, key, |it| it.unpacked_bytes())).sum();
         if bytes < WRITE_BYTES_MIN {
             Ok(())
         } else {

@@ -6,6 +6,7 @@ use std::cell::Cell;
 
 use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
 use hypercache_base::memory_policy::FREE_FOR_UNMEASURED_REPLY;
+use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_resp::ReplyWriter;
 use hypercache_store::registry::LimitReached;
@@ -175,11 +176,11 @@ impl Locks<'_> {
         self.expansion.headroom.unwrap_or(usual)
     }
 
-    /// The size of a locked key's value.
-    pub fn value_bytes(&mut self, store: &Store, key: &[u8]) -> usize {
+    /// The size of a locked key's value, by `measure`.
+    pub fn value_bytes(&mut self, store: &Store, key: &[u8], measure: fn(&Entry) -> usize) -> usize {
         let place = Place::within(store, key);
         let entry = self.shard(place).and_then(|shard| shard.get(HashedKey { bytes: key, hash: place.hash }));
-        entry.map_or(0, |entry| entry.unpacked_bytes())
+        entry.map_or(0, measure)
     }
 
     /// Reserves memory for recording whole values of `bytes`, until the commit.
