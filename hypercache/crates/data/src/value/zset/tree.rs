@@ -31,7 +31,6 @@ impl Entry {
         Self { score: [(ordinal >> 32) as u32, ordinal as u32], slot }
     }
 
-    #[inline]
     pub fn ordinal(self) -> u64 {
         u64::from(self.score[0]) << 32 | u64::from(self.score[1])
     }

@@ -50,13 +50,10 @@ impl Block {
     /// The encoded elements that `restore` takes, and their number.
     pub(in crate::value::stream) fn written(&self) -> (Vec<u8>, usize) {
         let (mut bytes, mut count) = (Vec::with_capacity(self.weight), 0);
-        self.visit_listpack(
-            #[inline(always)]
-            |element| {
-                element.write(&mut bytes);
-                count += 1;
-            },
-        );
+        self.visit_listpack(|element| {
+            element.write(&mut bytes);
+            count += 1;
+        });
         debug_assert_eq!(bytes.len(), self.weight);
         (bytes, count)
     }
