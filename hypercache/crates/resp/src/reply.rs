@@ -91,9 +91,13 @@ impl ReplyWriter {
         self.written.own.extend_from_slice(bytes);
     }
 
-    /// Copies push messages that are already encoded.
+    /// Appends push messages that are already encoded. A writer that is `sharing` does not copy the long ones.
     pub fn messages(&mut self, messages: &Written) {
-        bytes::BufMut::put(&mut self.written.own, messages.reader());
+        if self.shares {
+            self.written.append(messages);
+        } else {
+            bytes::BufMut::put(&mut self.written.own, messages.reader());
+        }
     }
 
     /// The output so far. Panics if it contains shared strings.

@@ -56,8 +56,11 @@ pub fn read(node: &NodeState) -> Result<Option<Definitions>, String> {
 }
 
 fn parse(json: &[u8]) -> serde_json::Result<Table> {
-    // A crash can leave an edit incomplete or filled with zeros. Its command has had no reply.
-    let end = json.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    // A crash can leave the last edit incomplete, or any of its pages filled with zeros. Its command has had no reply.
+    // Another edit after the zeros shows other damage, which is reported.
+    let begins_edit = |at: usize| json[at] == b'{' && matches!(json[at - 1], b'}' | 0);
+    let zeros = json.iter().position(|byte| *byte == 0);
+    let end = zeros.filter(|first| !(first + 1..json.len()).any(begins_edit)).unwrap_or(json.len());
     let mut parts = serde_json::Deserializer::from_slice(&json[..end]);
     let mut table = Table::deserialize(&mut parts)?;
     for edit in parts.into_iter().take_while(|edit| !edit.as_ref().is_err_and(serde_json::Error::is_eof)) {

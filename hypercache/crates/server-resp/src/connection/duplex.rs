@@ -79,7 +79,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Duplex<S> {
                 return Poll::Pending;
             }
             self.early.extend(read.filled());
-            self.client.note_early_input(self.early.len());
+            self.client.note_early_input(self.early.capacity());
         }
         self.client.pool.count_query_buffer();
         Poll::Ready(io::ErrorKind::QuotaExceeded.into())
@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Duplex<S> {
         if self.early.len() <= self.early.capacity() / 4 {
             self.early.shrink_to_fit();
         }
-        self.client.note_early_input(self.early.len());
+        self.client.note_early_input(self.early.capacity());
     }
 }
 

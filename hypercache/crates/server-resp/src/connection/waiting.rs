@@ -76,8 +76,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let limit = self.shared.node.settings.max_query_buffer();
         let mut has_input = true;
         while let Some(waiting) = self.session.waiting() {
-            let can_buffer =
-                has_input && self.pending.len() < limit && oversized::may_buffer(self.pending.len());
+            // What was read during a stall is buffered already, and can be too much to move in one step.
+            let can_buffer = has_input
+                && self.stream.early.is_empty()
+                && self.pending.len() < limit
+                && oversized::may_buffer(self.pending.len());
             tokio::select! {
                 biased;
                 () = waiting.over() => break,

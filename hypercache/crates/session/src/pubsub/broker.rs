@@ -1,5 +1,6 @@
 //! Pub/Sub within one node.
 
+use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
@@ -27,7 +28,7 @@ use crate::{Client, CloseReason, Session};
 type Subscribers = HashMap<u64, Arc<Client>>;
 type FindReach = Box<dyn Fn(&Client, usize) -> Reach + Send + Sync>;
 type Names = HashMap<Box<[u8]>, Subscribers>;
-type Heads = BTreeMap<Box<[u8]>, Vec<Box<[u8]>>>;
+type Heads = BTreeMap<Box<[u8]>, BTreeSet<Box<[u8]>>>;
 
 /// The subscriptions of all clients.
 #[derive(derive_more::Debug, Default)]
@@ -166,7 +167,7 @@ impl Broker {
 
     fn remove_from_heads(&self, pattern: &[u8]) {
         if let Entry::Occupied(mut same) = self.heads.write().entry(head(pattern).into()) {
-            same.get_mut().retain(|other| **other != *pattern);
+            same.get_mut().remove(pattern);
             if same.get().is_empty() {
                 same.remove();
             }
@@ -320,7 +321,7 @@ impl Subscriptions {
             let mut names = self.broker.names(topic).write();
             let subscribers = names.entry(name.into()).or_default();
             if topic == Topic::Pattern && subscribers.is_empty() {
-                self.broker.heads.write().entry(head(name).into()).or_default().push(name.into());
+                self.broker.heads.write().entry(head(name).into()).or_default().insert(name.into());
             }
             subscribers.insert(self.client.id, Arc::clone(&self.client));
             self.is_unshared = self.broker.share(topic, name, subscribers.len());

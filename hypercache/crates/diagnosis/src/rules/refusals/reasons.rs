@@ -136,7 +136,7 @@ fn client_action(name: &str) -> Option<&'static str> {
         }
         "CLIENT KILL" => "Stop the job that runs CLIENT KILL, or deny it with an ACL rule (-client|kill).",
         "new_script" => {
-            "Pass values to scripts in KEYS and ARGV. A script with built-in values is compiled and cached anew."
+            "Pass values to scripts in KEYS and ARGV. Each script with built-in values is compiled and cached separately."
         }
         _ => return None,
     })
