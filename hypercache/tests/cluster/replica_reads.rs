@@ -95,7 +95,7 @@ fn a_replica_answers_like_its_leader() {
 fn a_replica_counts_every_acknowledged_write() {
     let cluster = builder().start();
     let [leader, replica, _] = roles(&cluster).map(|at| &cluster[at]);
-    assert_eq!(read_locally(replica, "DBSIZE"), "0");
+    assert_eq!(read_locally(replica, "EXISTS x"), "0");
     let mut clients = [leader.client(), replica.client()];
     for keys in 1..100 {
         pipeline(&mut clients[keys % 2], &[format!("SET {keys} v")]);

@@ -225,13 +225,12 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         if call.command.read_kind == ReadKind::Other {
-            let is_script = matches!(call.command.spec.run, Run::Script(_));
-            if (is_script || call.command.name == "DBSIZE" && !session.redirected())
-                && let Ok(outcome) = router.serve_read(&self.inner, call, session, reply)
-            {
-                return outcome;
-            } else if is_script && router.is_unsharded(session.store) {
-                router.scripts.record(call.command, call.args);
+            if matches!(call.command.spec.run, Run::Script(_)) {
+                if let Ok(outcome) = router.serve_read(&self.inner, call, session, reply) {
+                    return outcome;
+                } else if router.is_unsharded(session.store) {
+                    router.scripts.record(call.command, call.args);
+                }
             }
             return self.forward(router, plan, call, session, reply);
         }

@@ -97,20 +97,26 @@ impl Engine {
         self.check_on_replica(keys.iter().copied(), session, &mut locks).map(|()| locks)
     }
 
-    /// Checks that locked keys can be read now. They must be in the partition of `lock_on_replica`, so that the same lease
-    /// proves that the keys which were read earlier are still current.
-    pub fn check_on_replica<'k>(
-        &self,
+    /// Checks that keys can be read now, and locks those that a script has not declared. They must be in the partition of
+    /// `lock_on_replica`, so that the same lease proves that the keys which were read earlier are still current.
+    pub fn check_on_replica<'a, 'k>(
+        &'a self,
         mut keys: impl Iterator<Item = &'k [u8]>,
         session: &Session,
-        locks: &mut Locks<'_>,
+        locks: &mut Locks<'a>,
     ) -> Result<(), ReplyError> {
         let (streams, store) = self.readable_store(session).map_err(|_| NOT_LED)?;
-        let ((leased, _), now) = (locks.pinned().and_then(|it| it.leased).ok_or(NOT_LED)?, Instant::now());
+        let (leased, _) = locks.pinned().and_then(|it| it.leased).ok_or(NOT_LED)?;
         let are_readable = keys.all(|key| {
             let place = Place::within(store, key);
-            self.registry.section(store, place.shard).partition == leased
-                && check_key(streams, (leased, locks.shard(place).as_deref()), (key, place), now).is_ok()
+            let may_lock = self.registry.section(store, place.shard).partition == leased
+                && locks.are_current(&self.registry)
+                && streams.read_time(leased, place.hash, Instant::now()).is_ok();
+            may_lock && {
+                locks.escalate(&self.registry, &[place]);
+                let shard = locks.shard(place);
+                check_key(streams, (leased, shard.as_deref()), (key, place), Instant::now()).is_ok()
+            }
         });
         (are_readable && locks.are_current(&self.registry) && !store.is_frozen()).then_some(()).ok_or(NOT_LED)
     }
@@ -137,9 +143,6 @@ impl Engine {
             let place = Place { store: store.index(), shard: store.keyspace().shard_of(hash), hash };
             only = [Key { bytes, place, is_found: false }];
             &mut only[..]
-        } else if call.command.name == "DBSIZE" && registry.has_confirmed_writes(store, Instant::now()) {
-            reply.count(store.keyspace().keys_where(|_| true));
-            return Ok(Ok(Execution { on_replica: true, ..Execution::default() }));
         } else {
             let _impatience = impatience(session);
             several = lock_keys(streams, call, (registry, store), &mut context)?;

@@ -505,6 +505,9 @@ impl<'a> ScriptHost<'a, '_, '_> {
         let registry = &engine.registry;
         let epoch = registry.epoch();
         let reach = engine.reach(call, self.session)?;
+        if let Some(locks) = self.locks.as_mut().filter(|_| self.session.routing.on_replica) {
+            engine.check_on_replica(call.keys(), self.session, locks)?;
+        }
         let mut locks = self.locks.take().expect("each command returns the locks");
         match &reach {
             Reach::Keys(places) => locks.escalate(registry, places),
@@ -519,11 +522,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
             locks.hashes[0] = places.first().and_then(|place| NonZeroU64::new(place.hash));
         }
         // A script that declares no keys takes its first locks here.
-        let pinned = match locks.pinned().and_then(|pinned| pinned.leased) {
-            Some(_) => engine.check_on_replica(call.keys(), self.session, &mut locks),
-            None if locks.are_whole() => Ok(()),
-            None => engine.pin(self.session.store, &mut locks),
-        };
+        let pinned = if locks.are_whole() { Ok(()) } else { engine.pin(self.session.store, &mut locks) };
         if self.effects.changes > 0 {
             locks.use_headroom_of(registry.get(self.session.store));
         }
