@@ -108,8 +108,12 @@ impl<E: Executor> Executor for Observed<E> {
         if let Some(remote) = remote {
             return self.forwarded(call, session, result, remote, reply_bytes);
         }
-        // A client that loses a permission while blocked is rejected before its command runs again.
-        let refused = took.is_zero() && result.as_ref().is_err_and(|error| error.prefix == "NOPERM");
+        // A client that loses a permission while blocked is rejected before its command runs again. A worker refuses a
+        // command as an I/O thread does.
+        let refused = result.as_ref().is_err_and(|error| {
+            took.is_zero() && (error.prefix == "NOPERM" || error.is(Cause::Overloaded))
+                || error.is(Cause::StoreFull) && matches!(call.command.spec.run, Run::Data(_))
+        });
         session.called &= !refused;
         let execution_ns = nanoseconds(took);
         let took = Timing::new(latency_after_wait(call, session, execution_ns), execution_ns, result);

@@ -1,7 +1,7 @@
 //! Load shedding: an overloaded thread rejects some commands, so that it answers the rest in time.
 //!
 //! A timer task waits in the same run queue as the connections. If a command runs long after the timer was due, the
-//! queue is too long.
+//! queue is too long. The queue of the workers needs no timer, because each job knows when it has entered.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -115,6 +115,68 @@ impl Overload {
     }
 }
 
+/// The overload state of a queue of jobs.
+#[derive(Debug, Default)]
+pub struct QueueOverload {
+    /// When the first and the last late job left the queue, unless it has been quiet since.
+    late: Option<(Instant, Instant)>,
+    refused: u64,
+}
+
+impl QueueOverload {
+    /// The error for a command that entered the queue at `queued` and leaves it `now`, if it is shed. The backlog that
+    /// exists when the delay first gets long is served in full.
+    pub fn refusal(&mut self, (queued, now): (Instant, Instant), limit: Duration) -> Option<ReplyError> {
+        let delay = now - queued;
+        if delay <= limit / 2 {
+            return None;
+        }
+        let (first, last) = self.late.get_or_insert((now, now));
+        *last = now;
+        if delay <= limit || queued < *first {
+            return None;
+        }
+        if self.refused == 0 {
+            OverloadBegan { thread: &thread_name(), duration_ns: nanoseconds(delay) }.emit();
+        }
+        self.refused += 1;
+        LIMIT_REFUSALS.of(&["queue_delay"]).increment(1);
+        Some(OVERLOADED)
+    }
+
+    /// Call it when the queue is empty. Returns when to call it again, unless the overload is over.
+    pub fn rest(&mut self, now: Instant) -> Option<Duration> {
+        let left = (self.late?.1 + TICK * QUIET_CHECKS).checked_duration_since(now);
+        if left.is_none()
+            && let commands @ 1.. = std::mem::take(self).refused
+        {
+            OverloadEnded { thread: &thread_name(), commands }.emit();
+        }
+        left
+    }
+}
+
 fn thread_name() -> String {
     std::thread::current().name().unwrap_or("unnamed").to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queue_sheds_only_jobs_that_joined_a_long_delay() {
+        let (mut queue, start) = (QueueOverload::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let sheds = |queue: &mut QueueOverload, queued, now| {
+            queue.refusal((at(queued), at(now)), Duration::from_secs(2)).is_some()
+        };
+        for (queued, now, is_shed) in
+            [(0, 5, false), (1, 9, false), (6, 9, true), (8, 10, false), (8, 11, true)]
+        {
+            assert_eq!(sheds(&mut queue, queued, now), is_shed, "from {queued} to {now}");
+        }
+        assert!(queue.rest(at(11)).is_some() && queue.rest(at(13)).is_none());
+        assert!(!sheds(&mut queue, 13, 20));
+    }
 }

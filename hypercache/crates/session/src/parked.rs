@@ -40,7 +40,8 @@ pub enum Answer {
 }
 
 impl Answer {
-    fn failed(error: ReplyError) -> Self {
+    /// The answer to a request that has had no effect.
+    pub fn failed(error: ReplyError) -> Self {
         Self::Ran {
             reply: Vec::new(),
             result: Err(error),

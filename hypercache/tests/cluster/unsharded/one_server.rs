@@ -252,7 +252,9 @@ fn memory_limits(cluster: &Cluster) {
     assert!(refused.starts_with("EXECABORT Transaction discarded because of: OOM"), "{refused}");
 
     let load = "FUNCTION LOAD `#!lua name=late\nredis.register_function('late', function() end)`";
-    check(&mut cluster[0].client(), &[("CONFIG SET maxmemory-policy noeviction maxmemory 1", "OK")]);
+    // The budgets of the two stores would not fit.
+    let shrink = "STORE DROP lru; STORE DROP full; CONFIG SET maxmemory-policy noeviction maxmemory 1";
+    check(&mut cluster[0].client(), &[(shrink, "OK")]);
     for node in cluster.running() {
         let mut client = node.client();
         check_error(&mut client, load, "OOM command not allowed");

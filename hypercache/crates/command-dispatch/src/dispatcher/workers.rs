@@ -3,7 +3,8 @@
 use std::io;
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use hypercache_command::error::{Cause, Postponed};
@@ -15,6 +16,7 @@ use hypercache_command_script::STACK_BYTES;
 use hypercache_resp::{OwnedArgs, ReplyWriter};
 use hypercache_session::deferred::Remote;
 use hypercache_session::hold::Hold;
+use hypercache_session::overload::QueueOverload;
 use hypercache_session::parked::{Answer, Parked, WITHDRAWN, Waiting};
 use hypercache_session::session::Thread;
 use hypercache_session::{Session, Slot, pause};
@@ -36,6 +38,31 @@ struct Job {
     parked: Arc<Parked>,
     session: Session,
     reply: ReplyWriter,
+    queued: Instant,
+}
+
+/// The receiving end of a queue.
+struct Jobs(mpsc::Receiver<Job>, QueueOverload);
+
+impl Jobs {
+    /// Waits for a job. Data commands that have waited longer than `limit` during an overload are refused on the way.
+    fn next(&mut self, limit: Option<Duration>) -> Option<Job> {
+        let Self(jobs, overload) = self;
+        loop {
+            let wait = |_| jobs.recv_timeout(overload.rest(Instant::now()).unwrap_or(Duration::MAX));
+            let job = match jobs.try_recv().or_else(wait) {
+                Ok(job) => job,
+                Err(RecvTimeoutError::Timeout) => continue,
+                Err(RecvTimeoutError::Disconnected) => return None,
+            };
+            let limit = limit.filter(|_| matches!(job.parked.command.spec.run, Run::Data(_)));
+            let Some(refusal) = limit.and_then(|it| overload.refusal((job.queued, Instant::now()), it))
+            else {
+                return Some(job);
+            };
+            job.parked.answer_if(|| Some(Answer::failed(refusal)));
+        }
+    }
 }
 
 /// The queues of the threads. The threads exit when all copies are dropped.
@@ -58,12 +85,12 @@ impl Dispatch {
 
     fn spawn(&self, name: &str, threads: usize) -> io::Result<mpsc::Sender<Job>> {
         let (sender, jobs) = mpsc::channel();
-        let jobs = Arc::new(Mutex::new(jobs));
+        let jobs = Arc::new(Mutex::new(Jobs(jobs, QueueOverload::default())));
         for _ in 0..threads {
             let (dispatch, jobs) = (self.clone(), Arc::clone(&jobs));
             let work = move || {
-                let mut annex = None;
-                for mut job in std::iter::from_fn::<Job, _>(|| jobs.lock().recv().ok()) {
+                let (mut annex, limit) = (None, dispatch.node.settings.max_queue_delay());
+                for mut job in std::iter::from_fn(|| jobs.lock().next(limit)) {
                     if !matches!(job.parked.command.spec.run, Run::Script(_)) {
                         job.session.thread =
                             Thread::Worker(annex.get_or_insert_with(|| &*Box::leak(Box::default())));
@@ -133,13 +160,18 @@ impl Dispatch {
         };
         let parked = Arc::new(Parked::running(call));
         queue
-            .send(Job { parked: Arc::clone(&parked), session: own, reply: reply.part() })
+            .send(Job {
+                parked: Arc::clone(&parked),
+                session: own,
+                reply: reply.part(),
+                queued: Instant::now(),
+            })
             .map_err(|_| STOPPED)?;
         session.park(Waiting::new(parked, None, Slot::EMPTY));
         Ok(Execution { flow: Flow::Wait, ..Execution::default() })
     }
 
-    fn run_job(&self, Job { parked, mut session, mut reply }: Job) {
+    fn run_job(&self, Job { parked, mut session, mut reply, .. }: Job) {
         let (call, began, costs) = (parked.call(), Instant::now(), &self.node.profiler.costs);
         costs.begin_job(&session.client, &parked);
         let run = || match call.command.spec.run {
