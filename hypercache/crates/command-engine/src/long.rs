@@ -35,8 +35,6 @@ const ITEM_BYTES: usize = 32;
 /// The leading arguments, and the leading keys, whose sizes are part of a signature.
 const SIGNED_ARGUMENTS: usize = 12;
 const SIGNED_KEYS: usize = 4;
-/// The keys whose values are measured.
-const MEASURED_KEYS: usize = 1024;
 const SIGNATURES: usize = 1 << 14;
 
 /// The entries of `TrackRecords`. A higher value counts down with each quick run.
@@ -64,7 +62,9 @@ impl Signature {
             bytes += store.keyspace().approximate_bytes();
         }
         let mut sizes = [0; SIGNED_KEYS];
-        for (at, key) in call.keys().take(MEASURED_KEYS).enumerate() {
+        // So many arguments make a request large anyway, and looking up their values would be a good part of its cost.
+        let measured = if ITEM_BYTES * call.args.len() < LARGE_BYTES { usize::MAX } else { SIGNED_KEYS };
+        for (at, key) in call.keys().take(measured).enumerate() {
             let size = value_bytes(key);
             sizes[at.min(SIGNED_KEYS - 1)] += size;
             bytes += size;

@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
-use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_data::keyspace::entry::{Entry, UnixMillis};
 use hypercache_data::keyspace::loan::Annex;
 use hypercache_store::{Registry, Store};
 
 use crate::context::held::Held;
 use crate::context::locks::{Lock, Locks, Places};
 
-/// Lending more keys would hold the locks about as long as the command itself.
-const LENT_KEYS_MAX: usize = 1024;
+/// Lending a key takes about as long as a command's work on a value of this size.
+const KEY_BYTES: usize = 2048;
+/// Lending this many keys is quick, whatever their values.
+const FEW_KEYS: usize = 64;
+/// With more keys, even examining them would hold the locks for long.
+const LENT_KEYS_MAX: usize = 512;
 /// How long a command waits for the other commands that run beside a loan.
 const BESIDE_TIMEOUT: Duration = Duration::from_millis(1);
 
@@ -36,7 +40,12 @@ impl<'a> Locks<'a> {
         let now = self.settle(registry, now);
         let can_lend =
             |lock: &Lock<'_>| lock.store() == store.index() && lock.data.can_lend(keys_of(lock), writes, now);
-        if !self.held.iter().all(can_lend) {
+        let bytes_in = |lock: &Lock<'_>| {
+            keys_of(lock).iter().filter_map(|key| lock.data.get(*key)).map(Entry::footprint).sum::<usize>()
+        };
+        let pays =
+            keys.len() <= FEW_KEYS || self.held.iter().map(bytes_in).sum::<usize>() >= keys.len() * KEY_BYTES;
+        if !pays || !self.held.iter().all(can_lend) {
             return;
         }
         let lend = |(slot, lock): (usize, Lock<'a>)| {
