@@ -4,6 +4,7 @@
 pub mod ahead;
 mod aside;
 pub mod collection;
+mod derived;
 mod effects;
 mod events;
 mod everything;

@@ -54,7 +54,10 @@ impl Command {
         let reads_shard = matches!(self.spec.group, Group::Generic | Group::Server)
             && !self.spec.flags.has_any(Flags::WRITE.and(Flags::WALKS))
             && !matches!(self.read_kind, ReadKind::Access | ReadKind::Inspection);
-        !reads_shard && self.spec.keys != Keys::None && !self.spec.uses_undeclared_keys(args)
+        // `SORT` reads its undeclared keys through `Context::read_derived`.
+        !reads_shard
+            && self.spec.keys != Keys::None
+            && (self.spec.flags.has(Flags::WALKS) || !self.spec.uses_undeclared_keys(args))
     }
 
     /// Whether it has a flag, itself or through its container. A container only passes its flags on.

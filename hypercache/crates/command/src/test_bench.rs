@@ -37,7 +37,7 @@ pub struct Bench {
     selected: usize,
     stamp: Stamp,
     protocol: Protocol,
-    /// If set, commands run on a loan of their keys where they can.
+    /// If set, commands run on a loan of their keys where they can, unless they derive key names.
     pub annex: Option<Annex>,
 }
 
@@ -390,7 +390,9 @@ impl Bench {
         };
         cx.author = Some(Author::new(7, SocketAddr::from(([127, 0, 0, 1], 50_000)), Via::Resp, 0xabc));
         cx.shows_authors = true;
-        if let Some(annex) = self.annex.as_ref().filter(|_| command.can_borrow_keys(args)) {
+        if let Some(annex) =
+            self.annex.as_ref().filter(|_| command.can_borrow_keys(args) && !spec.uses_undeclared_keys(args))
+        {
             let keys = spec.keys.positions(args).map(|index| args.get(index).unwrap());
             cx.locks().lend(
                 (&self.registry, store),

@@ -22,6 +22,8 @@ pub struct Aside {
     pub notices: Notices,
     /// A replaced value whose events are not in `notices` yet.
     pub(super) overwrite: Option<Overwrite>,
+    /// What `confirm_derived` has to check.
+    pub(super) visits: Option<super::derived::Visits>,
     /// How late expired keys were removed, if any were.
     pub lags: Option<Lags>,
     /// The hashes of the streams that `XREAD` has read, each with the number of entries.

@@ -104,15 +104,13 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bo
         memory.reply(reply, |reply| {
             reply.array(elements.len() * columns);
             for (pattern, element) in found {
-                match look_up(cx, pattern, element) {
-                    _ if reply.is_cut() => break,
-                    Ok(Some(value)) => reply.bulk(value),
-                    Ok(None) => reply.null(),
-                    Err(error) => outcome = Err(error),
+                outcome = look_up(cx, pattern, element, |value| reply.optional(value, ReplyWriter::bulk));
+                if outcome.is_err() || reply.is_cut() {
+                    break;
                 }
             }
         })?;
-        return outcome;
+        return outcome.and_then(|()| cx.confirm_derived());
     };
     let bytes = found
         .clone()
@@ -122,8 +120,9 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bo
     cx.reserve_record(cx.store().index(), destination, bytes)?;
     let (mut list, limits) = (List::new(), cx.limits());
     for (pattern, element) in found {
-        list.push(End::Right, &look_up(cx, pattern, element)?.unwrap_or_default(), &limits);
+        look_up(cx, pattern, element, |value| list.push(End::Right, value.unwrap_or_default(), &limits))?;
     }
+    cx.confirm_derived()?;
     reply.count(list.len());
     store(cx, destination, list);
     // Elements with equal weights keep the collection's order, which depends on its history, so the result is
@@ -193,12 +192,13 @@ fn weigh(cx: &mut Context<'_>, query: &Query<'_>, elements: &mut [Sorted]) -> Ou
     let bytes =
         |pattern| elements.iter().map(|sorted| element_bytes(length_of(cx, pattern, &sorted.element))).sum();
     let _reserved = cx.memory().scratch(texts.map_or(0, bytes))?;
-    for sorted in elements {
-        let found = look_up(cx, query.by.unwrap_or(b"#"), &sorted.element)?;
+    for Sorted { element, score: weight, text } in elements {
+        let pattern = query.by.unwrap_or(b"#");
         if query.alphabetically {
-            sorted.text = found.map(Cow::into_owned);
-        } else if let Some(text) = found {
-            sorted.score = score(&text).ok_or(NOT_NUMBERS)?;
+            *text = look_up(cx, pattern, element, |found| found.map(<[u8]>::to_vec))?;
+        } else {
+            *weight =
+                look_up(cx, pattern, element, |found| found.map_or(Some(0.0), score))?.ok_or(NOT_NUMBERS)?;
         }
     }
     Ok(())
@@ -235,25 +235,29 @@ fn order(query: &Query<'_>, elements: &mut [Sorted]) {
 /// Resolves a `BY` or `GET` pattern for an element. `#` is the element itself. Otherwise the element replaces
 /// the first `*` to form the name of a string key, or of a hash key if `->field` follows. A pattern without
 /// `*` yields nothing.
-fn look_up<'a>(
-    cx: &'a mut Context<'_>,
+fn look_up<R>(
+    cx: &mut Context<'_>,
     pattern: &[u8],
-    element: &'a [u8],
-) -> Result<Option<Cow<'a, [u8]>>, ReplyError> {
+    element: &[u8],
+    take: impl FnOnce(Option<&[u8]>) -> R,
+) -> Result<R, ReplyError> {
     let Some((key, field)) = resolve(pattern, element) else {
-        return Ok((pattern == b"#").then_some(element.into()));
+        return Ok(take((pattern == b"#").then_some(element)));
     };
     let now = cx.now();
-    Ok(cx.read(&key).map(|entry| entry.value()).transpose()?.and_then(|value| part_of(value, field, now)))
+    cx.read_derived(&key, |entry| {
+        let value = entry.map(|entry| entry.value()).transpose()?;
+        Ok(take(value.and_then(|value| part_of(value, field, now)).as_deref()))
+    })?
 }
 
-/// The length of what `look_up` returns. Does not count as an access.
+/// The length of what `look_up` finds. Does not count as an access.
 fn length_of(cx: &Context<'_>, pattern: &[u8], element: &[u8]) -> usize {
     let Some((key, field)) = resolve(pattern, element) else {
         return if pattern == b"#" { element.len() } else { 0 };
     };
     let length = |value: ValueRef<'_>| part_of(value, field, cx.now()).map_or(0, |found| found.len());
-    cx.seen(&key).and_then(|entry| entry.with_value(length).ok()).unwrap_or(0)
+    cx.see_derived(&key, |entry| entry.with_value(length).unwrap_or(0)).unwrap_or(0)
 }
 
 /// Reserves memory for loading and sorting the elements of `key`.

@@ -99,7 +99,11 @@ impl Keyspace {
         timeout: Duration,
     ) -> Option<LockedShard<'_>> {
         let slot = &self.shards[shard];
-        let locked = slot.shard.try_lock_for(timeout).filter(|it| hashes.all(|hash| it.is_free(hash)))?;
+        let locked = slot
+            .shard
+            .try_lock()
+            .or_else(|| slot.shard.try_lock_for(timeout))
+            .filter(|it| hashes.all(|hash| it.is_free(hash)))?;
         Some(LockedShard::new(locked, &slot.sizes, self))
     }
 

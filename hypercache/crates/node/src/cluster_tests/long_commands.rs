@@ -30,6 +30,7 @@ async fn other_keys_are_served_during_a_long_command_and_its_own_keys_wait() {
     // A command, how its reply begins, and a later command with the reply that shows their order.
     let cases = [
         ("SORT list ALPHA LIMIT 0 1", "*1 $8 member:0", "LLEN list", ":5000"),
+        ("SORT zset BY k* GET # GET no:* LIMIT 0 1", "*2 $8 member:0 $-1", "ZCARD zset", ":5000"),
         ("SUNION set none", "*5000 ", "SADD none 1", ":1"),
         ("HGETALL hash", "*10000 ", "HDEL hash 0", ":1"),
         ("ZUNIONSTORE union 2 zset set", ":5000", "ZCARD union", ":5000"),

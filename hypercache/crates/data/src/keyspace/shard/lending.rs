@@ -33,9 +33,14 @@ impl Shard {
             && (!writes || can_change())
     }
 
+    /// Whether the key with this hash is on loan.
+    pub fn has_lent(&self, hash: u64) -> bool {
+        self.lent.binary_search(&hash).is_ok()
+    }
+
     /// Whether a key is not on loan, and has no blocked clients, whose commands could need a key that is.
     pub(in crate::keyspace) fn is_free(&self, hash: u64) -> bool {
-        self.lent.binary_search(&hash).is_err() && self.waits.heads(hash).next().is_none()
+        !self.has_lent(hash) && self.waits.heads(hash).next().is_none()
     }
 
     pub(in crate::keyspace) fn move_out(
