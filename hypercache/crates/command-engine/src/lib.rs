@@ -232,9 +232,12 @@ impl Engine {
         let locks = context.locks();
         // Release the held locks before waiting for other locks, to avoid a deadlock.
         *locks = Locks::default();
-        let lock = || self.wait_for_locks(call, session, call.command.spec.flags.has(Flags::WRITE));
-        let places =
-            || if let Ok(Reach::Keys(places)) = self.reach(call, session) { Some(places) } else { None };
+        let writes = call.command.spec.flags.has(Flags::WRITE);
+        let lock = || self.wait_for_locks(call, session, writes);
+        let places = || match self.reach(call, session) {
+            Ok(Reach::Keys(places)) => Some((places, writes)),
+            _ => None,
+        };
         *locks = self.lock_or_yield(session, lock, places)?;
         let lock_wait_ns = self.note_lock_wait(locks);
         self.admit(call, &session.caller(), locks)?;

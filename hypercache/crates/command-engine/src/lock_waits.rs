@@ -28,20 +28,23 @@ pub fn impatience(session: &Session) -> Option<Impatience> {
 }
 
 impl Engine {
-    /// Calls `lock` with `impatience`. `places` returns all keys of the command, if they are known, so that the command
-    /// need not wait for a long command on other keys.
+    /// Calls `lock` with `impatience`. `places` returns all keys of the command, if they are known, and whether it
+    /// writes, so that it need not wait for a long command on other keys.
     #[inline]
     pub fn lock_or_yield<'a>(
         &'a self,
         session: &Session,
         lock: impl FnOnce() -> Result<Locks<'a>, ReplyError>,
-        places: impl FnOnce() -> Option<Places>,
+        places: impl FnOnce() -> Option<(Places, bool)>,
     ) -> Result<Locks<'a>, ReplyError> {
         let _impatience = impatience(session);
         lock().or_else(|error| {
             let epoch = self.registry.epoch();
             let places = (error.postponed() == Some(Postponed::Locked)).then(places).flatten();
-            let locks = places.and_then(|places| Locks::beside_loans(&self.registry, places));
+            // A shard evicts nothing during a loan, and all shards may have one.
+            let is_behind = || self.registry.get(session.store).is_none_or(|it| self.evictor.is_behind(it));
+            let places = places.filter(|(_, writes)| !writes || !is_behind());
+            let locks = places.and_then(|(places, _)| Locks::beside_loans(&self.registry, places));
             locks.filter(|_| self.registry.epoch() == epoch).ok_or(error)
         })
     }

@@ -44,8 +44,7 @@ impl Dispatch {
         // Take the script lock before any shard lock, in the same order as the script thread.
         let mut interpreters = runs_scripts.then(|| self.node.scripting.enter()).transpose()?;
         let lock = || self.lock_queued(session.store, &transaction, watched.as_ref());
-        let places =
-            || Some(transaction::places(registry, session.store, &transaction.queued, watched.as_ref())?.0);
+        let places = || transaction::places(registry, session.store, &transaction.queued, watched.as_ref());
         let mut locks = match self.engine.lock_or_yield(session, lock, places) {
             Err(refusal) if refusal.postponed().is_some() => {
                 return not_run(refusal, session, transaction, watched, reply);

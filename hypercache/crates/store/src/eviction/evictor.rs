@@ -37,6 +37,10 @@ const COMPRESSION_STEP_BYTES: u64 = 16 << 10;
 /// Steps between two clock checks.
 const STEPS_PER_CLOCK_CHECK: u32 = 16;
 
+fn tolerated_excess(limit: u64) -> u64 {
+    WAITING_BYTES_MIN.max(WAITING_EXCESS.of(limit)).min(limit)
+}
+
 /// The result of an eviction.
 #[derive(Debug, Default)]
 pub struct Freed {
@@ -158,6 +162,14 @@ impl Evictor {
         self.exceeded_limits(store, wanted) == (false, false)
             && self.fits_in_process(wanted)
             && self.registry.shared_limit(store, wanted).is_none()
+    }
+
+    /// Whether the store or the node exceeds its limit by more than is tolerated while shards are locked.
+    #[cold]
+    pub fn is_behind(&self, store: &Store) -> bool {
+        let (own, all) = (store.limit_bytes(), self.registry.eviction_target_bytes());
+        own != 0 && store.approximate_bytes(own) > own + tolerated_excess(own)
+            || all != 0 && self.registry.approximate_bytes(all) > all + tolerated_excess(all)
     }
 
     /// Compresses values for a write that the shared memory has no room for. Returns its limit if that is not enough.
@@ -296,7 +308,7 @@ impl Evictor {
     /// proceed without eviction, and the bytes freed. A `quota` of the whole excess means that the write would be refused.
     fn compress_for_write(&self, among: Stores<'_>, (over, limit): (u64, u64), quota: u64) -> (bool, u64) {
         let (mut freed, mut waited) = (0, Duration::ZERO);
-        let tolerance = WAITING_BYTES_MIN.max(WAITING_EXCESS.of(limit)).min(limit);
+        let tolerance = tolerated_excess(limit);
         loop {
             let (relief, bytes) = self.compress(among, quota - freed);
             freed += bytes;
