@@ -78,7 +78,8 @@ def measure(server: Server, chosen: argparse.Namespace, loop: str) -> dict[str, 
 
 def report(chosen: argparse.Namespace, node: Runs, peer: Runs) -> None:
     load = f"{chosen.keys:,} keys, {chosen.rate:,} requests/s"
-    print(f"{race.machine()}; {load}, {chosen.rounds} rounds of {chosen.window:g} s; Valkey's figures after the slash\n")
+    rounds = f"{chosen.rounds} rounds of {chosen.window:g} s"
+    print(f"{race.machine()}; {load}, {rounds}; Valkey's figures after the slash\n")
     print("| Loop | Calls per second | p99, ms | Maximum, ms | p99 relative to Valkey |\n" + "| --- " * 5 + "|")
     for name in node:
         cells = [
