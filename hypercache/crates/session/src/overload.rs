@@ -126,14 +126,14 @@ pub struct QueueOverload {
 impl QueueOverload {
     /// The error for a command that entered the queue at `queued` and leaves it `now`, if it is shed. The backlog that
     /// exists when the delay first gets long is served in full.
-    pub fn refusal(&mut self, (queued, now): (Instant, Instant), limit: Duration) -> Option<ReplyError> {
+    pub fn refusal(&mut self, (queued, now): (Instant, Instant), delay_max: Duration) -> Option<ReplyError> {
         let delay = now - queued;
-        if delay <= limit / 2 {
+        if delay <= delay_max / 2 {
             return None;
         }
         let (first, last) = self.late.get_or_insert((now, now));
         *last = now;
-        if delay <= limit || queued < *first {
+        if delay <= delay_max || queued < *first {
             return None;
         }
         if self.refused == 0 {
